@@ -219,7 +219,7 @@ func TestImportsPointOneWay(t *testing.T) {
 // accessors are the functions that may call attach.Of, in alphabetical order.
 var accessors = []string{
 	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.SessionsOf",
-	"clients.WritesOf", "committed.ServiceOf",
+	"clients.WritesOf", "committed.ServiceOf", "exactkey.Of",
 	"exposure.GuardInputsOf", "exposure.GuardIsPublicOf", "exposure.NarrowedOf", "exposure.ResponderOf",
 	"inputs.RulesOf", "livehooks.Of",
 	"logbatch.AppenderOf", "logs.AnnexesOf", "mutation.narrowedOf", "objectlog.LinkOf", "plans.Of",

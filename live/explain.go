@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
@@ -139,6 +140,9 @@ func (e *Engine) readRow(ctx context.Context, t *row.Table, key json.RawMessage,
 	var where []string
 	for i, c := range t.Key {
 		name := fmt.Sprint("k", i)
+		if exactkey.Of(t).Has(c) {
+			name = fmt.Sprint(plans.KeyParam, i)
+		}
 		in[name] = parts[i]
 		where = append(where, sqltext.Quote(t.Columns[c].Name)+" = $"+name)
 	}

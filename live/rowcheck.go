@@ -232,7 +232,7 @@ func (c *rowCheck) Verdict(key rowcheck.Key) rowcheck.Verdict {
 	c.logMu.Lock()
 	defer c.logMu.Unlock()
 	w := c.win
-	shown := w != nil && w.shown() > 0 && spellsKey(w.q.Table, w.slots[0].img.row, key)
+	shown := w != nil && slices.ContainsFunc(w.slots[:w.shown()], func(s slot) bool { return spellsKey(w.q.Table, s.img.row, key) })
 	switch {
 	case shown && !sharedExpired && !en.expired():
 		return rowcheck.Visible

@@ -6,7 +6,7 @@
 // lists them.
 package attach
 
-// Point holds a value that only [Of] can reach.
+// Point holds a value that other packages can reach only with [Of].
 type Point[T any] struct{ value T }
 
 func (p *Point[T]) attached() *T { return &p.value }
@@ -16,3 +16,7 @@ type Holder[T any] interface{ attached() *T }
 
 // Of returns the value of the point that a type embeds.
 func Of[T any](holder Holder[T]) *T { return holder.attached() }
+
+// Own returns the value for the type that embeds the point. Unlike [Of], it does not move that
+// holder to the heap.
+func Own[T any](p *Point[T]) T { return p.value }

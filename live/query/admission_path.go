@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -26,10 +27,13 @@ type recordPath struct {
 
 func testsKey(n *node) bool { return strings.HasPrefix(n.arg.param, plans.KeyParam) }
 
-// andSameSpelling completes an admission's test of its record's key. In SQLite, the index of that
+// andSameSpelling completes the test of a [plans.KeyParam]. In SQLite, the index of that
 // key may allow two rows that its column's collation takes for equal.
 func (w *writer) andSameSpelling(n *node) {
-	if w.q.Table.Engine != row.SQLite || n.collate == row.C || !testsKey(n) {
+	if !testsKey(n) || n.col < 0 {
+		return
+	}
+	if s := w.q.terms[n.col].source; s == nil || !exactkey.Of(s.table).Has(n.col-s.base) {
 		return
 	}
 	w.text(" AND ")
@@ -99,9 +103,9 @@ func (w *writer) parentsOfRecord(where *node, limit int) {
 	path := w.q.pathOf(where)
 	w.single = true
 	w.text("(")
-	w.exactKey()
+	w.ownKey()
 	w.text(") IN (SELECT ", strings.Repeat("DISTINCT ", bit(limit > 1)))
-	w.exactKey()
+	w.ownKey()
 	w.text(" FROM ")
 	for _, s := range path.sources[:len(path.sources)-1] {
 		w.table(s)
@@ -118,23 +122,10 @@ func (w *writer) parentsOfRecord(where *node, limit int) {
 	w.nested--
 }
 
-// exactKey writes the key's columns, and then the bytes of those whose collation in SQLite may take
-// the keys of two rows for equal.
-func (w *writer) exactKey() {
-	w.ownKey()
-	t := w.q.Table
-	for _, column := range t.Key {
-		if t.Engine == row.SQLite && t.Columns[column].Type.Collation != row.C {
-			w.text(", CAST(")
-			w.column(column)
-			w.text(" AS blob)")
-		}
-	}
-}
-
 func (w *writer) ownKey() {
 	for i, column := range w.q.Table.Key {
 		w.text(strings.Repeat(", ", bit(i > 0)))
 		w.column(column)
+		w.text(exactkey.Of(w.q.Table).Collate(column))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -419,12 +420,23 @@ func (c *compiler) orderKeys(text string) (keys []row.OrderKey, err error) {
 		}
 		keys = append(keys, k)
 	}
+	return totalOrder(t, keys), nil
+}
+
+// totalOrder completes an order with the primary key. The bytes of rows that share a key come last,
+// so that they do not change the order of other rows.
+func totalOrder(t *row.Table, keys []row.OrderKey) []row.OrderKey {
 	for _, i := range t.Key {
-		if !seen[i] {
+		if !slices.ContainsFunc(keys, func(k row.OrderKey) bool { return k.Column == i }) {
 			keys = append(keys, tieBreaker(t, i))
 		}
 	}
-	return keys, nil
+	for _, i := range *exactkey.Of(t) {
+		if !slices.ContainsFunc(keys, func(k row.OrderKey) bool { return k.Column == i && k.Bytes }) {
+			keys = append(keys, row.OrderKey{Column: i, Bytes: true, NullsFirst: true})
+		}
+	}
+	return keys
 }
 
 // tieBreaker returns a column of the primary key as the end of an order. It compares bytes if only

@@ -40,7 +40,7 @@ type Window struct {
 	limit   int
 	reverse bool
 	cursor  bool
-	nulls   uint8 // the keys of the cursor that are NULL
+	nulls   uint16 // the keys of the cursor that are NULL; a column may be in two
 	// unranked means that the search has no words, so the order leaves out its relevance.
 	unranked bool
 }
@@ -122,7 +122,11 @@ func (c *compiler) paginate() (err error) {
 }
 
 func (q *Query) checkCursor(keys []row.OrderKey) error {
-	if len(keys) > maxCursorKeys {
+	columns := map[int]bool{}
+	for _, k := range keys {
+		columns[k.Column] = true
+	}
+	if len(columns) > maxCursorKeys {
 		return fmt.Errorf("an order has at most %d columns, with the primary key", maxCursorKeys)
 	}
 	for _, k := range keys {
@@ -145,7 +149,8 @@ func (c *compiler) cursor() (parts []*node) {
 	c.part = "page"
 	for i, k := range slices.Backward(c.q.order) {
 		null := c.q.Definition.window.nulls>>i&1 == 1
-		if col := c.q.terms[k.Column].Column; !null {
+		isRepeated := slices.ContainsFunc(c.q.order[:i], func(earlier row.OrderKey) bool { return earlier.Column == k.Column })
+		if col := c.q.terms[k.Column].Column; !null && !isRepeated {
 			typ := wide(col.Type)
 			c.q.params = append(c.q.params, param{name: cursorParam(col), typ: typ, known: true, used: true, stored: true, spec: Param{Max: MaxInput}})
 		}

@@ -90,8 +90,8 @@ func (q *Query) selection(s *source, tests []*node) *Query {
 	plans.Of(rows).Negated = s.negated
 	for _, k := range s.table.Key {
 		rows.Reads = rows.Reads.With(k)
-		rows.order = append(rows.order, tieBreaker(s.table, k))
 	}
+	rows.order = totalOrder(s.table, nil)
 	rows.Order, _ = row.NewOrder(s.table, rows.order...) // Without one, the database sorts.
 	return rows
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -173,9 +174,10 @@ func (c *compiler) searchFTS5(table string, columns []int, text arg, pos int) (m
 	fts := sqltext.Quote(table)
 	ftsKey := c.ftsKey(src.table, fts, names, pos)
 	key := c.use(syntax.Operand{Term: src.base + src.table.Key[0]})
+	collate := exactkey.Of(src.table).Collate(src.table.Key[0])
 	filter := c.fragment(syntax.Operand{Kind: syntax.IsString, Text: "{" + strings.Join(names, " ") + "} : (", Pos: pos}, c.kind(row.Text))
 	found := []any{" FROM " + fts + " WHERE " + fts + " MATCH ", filter, " || ", text, " || ')'"}
-	matches = slices.Concat([]any{"(", key, " IN (SELECT " + ftsKey}, found, []any{"))"})
+	matches = slices.Concat([]any{"(", key, collate + " IN (SELECT " + ftsKey}, found, []any{"))"})
 	// The matches are found once for the statement, and not for each row.
 	relevance = slices.Concat(
 		[]any{"coalesce((WITH _m(k, s) AS MATERIALIZED (SELECT " + ftsKey + ", snippet(" + fts + ", -1, char(1), '', '', 64)"}, found,

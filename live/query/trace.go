@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -129,7 +130,7 @@ func (t *tracer) find(of *source, free []*source, condition *node) (r row.Row) {
 		for _, k := range s.table.Key {
 			w.text(" AND ")
 			w.column(s.base + k)
-			w.text(" = ")
+			w.text(exactkey.Of(s.table).Collate(k), " = ")
 			w.value(t.terms[s.base+k], s.table.Columns[k].Type, false)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -66,8 +67,8 @@ func (q *Query) narrowedByParents(joined int) bool {
 	})
 }
 
-// followJunction returns nil if the junction has a rule of its own, or if only the database can
-// compare its columns with the keys that they hold.
+// followJunction returns nil if the junction has a rule of its own, if only the database can
+// compare its columns with the keys that they hold, or if such a key can find several rows.
 func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nested] {
 	m := throughSyntax.FindStringSubmatch(through)
 	table, parent, related := n.Query.sources[1].table, n.parent.Table, n.Query.Table
@@ -79,7 +80,7 @@ func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nes
 	}
 	decidable := comparesAlike(table.Columns[toParent.Child].Type, parent.Columns[toParent.Parent].Type) &&
 		comparesAlike(table.Columns[toRelated].Type, related.Columns[n.junctionLink.Child].Type)
-	if !decidable {
+	if !decidable || exactkey.Of(related).Any() {
 		return nil
 	}
 	def := Definition{Name: c.q.Definition.Name, Columns: []string{table.Columns[toRelated].Name}}

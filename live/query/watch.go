@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -155,7 +156,7 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 	keyed := true
 	for _, k := range s.table.Key {
 		inner.Reads = inner.Reads.With(k)
-		inner.order = append(inner.order, row.OrderKey{Column: k, NullsFirst: s.table.Engine == row.SQLite})
+		inner.order = append(inner.order, row.OrderKey{Column: k, Bytes: exactkey.Of(s.table).Has(k), NullsFirst: s.table.Engine == row.SQLite})
 		keyed = keyed && pinned(where, k, true)
 	}
 	if timeless(where) && s.derived == nil {

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/exactkey"
 )
 
 var (
@@ -164,7 +167,11 @@ type Table struct {
 	// Key has the positions of the primary key's columns, in the order of the key. It is never
 	// empty for a table of a live query.
 	Key []int
+
+	exactKey
 }
+
+type exactKey = exactkey.Attachment
 
 // Identity returns the name that queries use: for a partition, that of its root.
 func (t *Table) Identity() Name {
@@ -184,17 +191,26 @@ func (t *Table) Column(name string) int {
 func (t *Table) KeyOf(r Row) Value {
 	if len(t.Key) == 1 {
 		c := t.Key[0]
-		return Canonical(r[c], t.Columns[c].Type.Collation)
+		return Canonical(r[c], t.keyCollation(c))
 	}
 	b := make([]byte, 0, 64) // A usual key is built on the stack.
 	for _, c := range t.Key {
-		v := Canonical(r[c], t.Columns[c].Type.Collation)
+		v := Canonical(r[c], t.keyCollation(c))
 		b = append(b, byte(v.kind))
 		b = binary.BigEndian.AppendUint64(b, v.n)
 		b = binary.AppendUvarint(b, uint64(len(v.s)))
 		b = append(b, v.s...)
 	}
 	return Value{kind: Opaque, s: string(b)}
+}
+
+// keyCollation returns the collation under which a column of the primary key identifies a row.
+func (t *Table) keyCollation(column int) Collation {
+	collation := t.Columns[column].Type.Collation
+	if collation != C && attach.Own(&t.exactKey).Has(column) {
+		return C
+	}
+	return collation
 }
 
 // Row is the cells of a row, in the order of the table's columns. Rows are shared and must not be

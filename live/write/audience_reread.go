@@ -77,7 +77,7 @@ func selectCells(subjects []*subject) (sqltx.Statement, error) {
 	b := &builder{t: t}
 	if len(keys) == 1 {
 		b.text("SELECT 0, ", subjects[0].selectList(), " FROM ", b.table(), " AS t")
-		b.where(t.Key, keys[0])
+		b.whereEqual(t.Key, keys[0], nil) // A statement may have changed the spelling.
 	} else {
 		b.text("SELECT k.column1, ", subjects[0].selectList())
 		b.fromNumberedKeys(keys)

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -123,12 +122,8 @@ func (p *Permissions) define(ctx context.Context, asked permission) (question, e
 	if err != nil {
 		return question{}, catalogError(ctx, err)
 	}
-	var pins []string
-	for i, c := range table.Key {
-		pins = append(pins, sqltext.Quote(table.Columns[c].Name)+" = $k"+strconv.Itoa(i))
-	}
 	def := query.Definition{
-		Name: entity.Name, Entity: entity.Name, Where: strings.Join(pins, " AND "), EntityVisible: entity.Visible, Columns: []string{},
+		Name: entity.Name, Entity: entity.Name, Where: keyCondition(table, table.Key), EntityVisible: entity.Visible, Columns: []string{},
 		Every: time.Hour, // any interval makes $now the clock
 	}
 	switch asked.operation {
@@ -156,7 +151,7 @@ func keyInput(t *row.Table, key json.RawMessage) (json.RawMessage, error) {
 		if _, err := query.ParseValue(t.Columns[c].Type, parts[i]); err != nil {
 			return nil, fmt.Errorf("%s: %w", t.Columns[c].Name, err)
 		}
-		input["k"+strconv.Itoa(i)] = parts[i]
+		input[keyParam(t, t.Key, i)] = parts[i]
 	}
 	return json.Marshal(input)
 }

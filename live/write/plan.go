@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -245,7 +244,7 @@ func (r *run) do(ctx context.Context) (mutation.Record, error) {
 	}
 	old, err := r.oldRow(results, len(lock), failure)
 	if err == nil {
-		err = r.requireOwnKey(ctx, r.key, old)
+		err = r.requireOwnKey(ctx, old)
 	}
 	if err != nil {
 		return mutation.Record{}, err
@@ -378,7 +377,7 @@ func (r *run) readKey() (json.RawMessage, error) {
 		if _, err := query.ParseValue(r.table.Columns[r.key[i]].Type, raw); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
-		key["k"+strconv.Itoa(i)] = raw
+		key[keyParam(r.table, r.key, i)] = raw
 	}
 	return json.Marshal(key)
 }
@@ -584,9 +583,6 @@ func (r *run) insertRow(ctx context.Context, columns []int, values []row.Value) 
 	}
 	if len(rows) == 0 { // a trigger or a rule did something else
 		return mutation.Record{}, forbidden(notInserted)
-	}
-	if err := r.requireOwnKey(ctx, r.table.Key, rows[0]); err != nil {
-		return mutation.Record{}, err
 	}
 	now, err := r.find(ctx, r.ours, r.keyOf(rows[0]))
 	if err == nil {

@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -121,11 +119,7 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 		}
 		return q
 	}
-	var key []string
-	for i, c := range p.key {
-		key = append(key, sqltext.Quote(p.table.Columns[c].Name)+" = $k"+strconv.Itoa(i))
-	}
-	byKey, required := strings.Join(key, " AND "), w.entity.Visible
+	byKey, required := keyCondition(p.table, p.key), w.entity.Visible
 	if w.def.Insert != nil && strings.TrimSpace(w.entity.Insert) != "" {
 		required = ""
 	}
@@ -233,9 +227,6 @@ func (r *run) writeUnderRules(ctx context.Context, s *builder, old row.Row, colu
 	}
 	found, err := r.findEach(ctx, key, r.stored, r.seen)
 	if err == nil && old == nil {
-		err = r.requireOwnKey(ctx, r.table.Key, checked)
-	}
-	if err == nil && old == nil {
 		err = r.requireUnchanged(checked, found[0])
 	}
 	if err == nil {
@@ -301,7 +292,7 @@ func (r *run) findEach(ctx context.Context, key json.RawMessage, queries ...*que
 func (p *plan) keyOf(r row.Row) json.RawMessage {
 	var key []string
 	for i, c := range p.key {
-		key = append(key, `"k`+strconv.Itoa(i)+`":`+string(row.AppendJSON(nil, p.table.Columns[c].Type, r[c])))
+		key = append(key, `"`+keyParam(p.table, p.key, i)+`":`+string(row.AppendJSON(nil, p.table.Columns[c].Type, r[c])))
 	}
 	return json.RawMessage("{" + strings.Join(key, ",") + "}")
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -124,8 +125,18 @@ func placeholder(e row.Engine, n int) string {
 
 // where names the record by its key.
 func (b *builder) where(key []int, record row.Row) {
+	b.whereEqual(key, record, exactColumns(b.t, key))
+}
+
+// whereEqual compares the exact columns by their bytes, and the others under their collations.
+func (b *builder) whereEqual(key []int, record row.Row, exact exactkey.Columns) {
 	for i, c := range key {
-		b.text([]string{" WHERE ", " AND "}[min(i, 1)], sqltext.Quote(b.t.Columns[c].Name), " = ")
+		name := sqltext.Quote(b.t.Columns[c].Name)
+		b.text([]string{" WHERE ", " AND "}[min(i, 1)], name, " = ")
 		b.arg(record[c])
+		if exact.Has(c) { // With both tests, an index of either collation finds the row.
+			b.text(" AND ", name, exact.Collate(c), " = ")
+			b.arg(record[c])
+		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
@@ -88,11 +87,9 @@ func (q *sequence) unlessCascaded(ctx context.Context, s *step, it item, cause e
 		return cause
 	}
 	return s.change.perform(ctx, q.tx, q.inputOf(s, it), q, func(r *run) error {
-		b, keyed := &builder{t: r.table}, r.keyed()
-		b.text("SELECT ", keyList(r.table), " FROM ", b.table(), " WHERE TRUE")
-		for _, c := range r.table.Key {
-			b.text(" AND ", sqltext.Quote(r.table.Columns[c].Name), " = ", b.bind(keyed[c]))
-		}
+		b := &builder{t: r.table}
+		b.text("SELECT ", keyList(r.table), " FROM ", b.table())
+		b.where(r.table.Key, r.keyed())
 		remaining, err := q.tx.Select(ctx, b.query())
 		if len(remaining) > 0 {
 			return cause

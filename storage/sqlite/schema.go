@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -18,8 +19,9 @@ type shape struct {
 	uniques []unique  // the other unique indexes
 	alias   bool      // the key is the rowid
 
-	defined   []string // the default of each column in SQL, "" if there is none
-	generated []bool   // by column: it is computed from others
+	defined    []string // the default of each column in SQL, "" if there is none
+	generated  []bool   // by column: it is computed from others
+	collations []string // the name of each column's collation
 }
 
 // unique is a unique index.
@@ -85,7 +87,23 @@ func (c *conn) describe(name string) (*shape, error) {
 			s.table.Columns[o.column].Default = "rowid"
 		}
 	}
+	*exactkey.Of(s.table) = s.exactKey()
 	return s, nil
+}
+
+// exactKey returns the columns in which the primary key may tell apart values that are equal under
+// the column's own collation.
+func (s *shape) exactKey() (columns exactkey.Columns) {
+	if s.alias {
+		return nil
+	}
+	for _, o := range s.key {
+		own := s.collations[o.column]
+		if !strings.EqualFold(own, "BINARY") && !strings.EqualFold(own, o.collation) {
+			columns = append(columns, o.column)
+		}
+	}
+	return columns
 }
 
 // nullKey returns an error if a row has a NULL in its primary key.
@@ -123,6 +141,7 @@ func (c *conn) describeColumns(s *shape, strict bool) error {
 		if err != nil {
 			return err
 		}
+		s.collations = append(s.collations, collation)
 		if strings.EqualFold(collation, "BINARY") && encoding[0][0].Text() != "UTF-8" {
 			// SQLite compares the bytes of this encoding, but rows are received in UTF-8
 			collation = encoding[0][0].Text()

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -38,10 +39,11 @@ var ErrUnknown = errors.New("the table was migrated, replaced or restored")
 type Keyed struct {
 	Table *row.Table
 	Key   []int
+	isOwn bool
 }
 
 // Own returns a table with its primary key.
-func Own(t *row.Table) Keyed { return Keyed{t, t.Key} }
+func Own(t *row.Table) Keyed { return Keyed{Table: t, Key: t.Key, isOwn: true} }
 
 // Project returns the description of a result with some columns of a table, and their quoted names.
 func Project(t *row.Table, columns []int) (result *row.Table, names string) {
@@ -53,6 +55,20 @@ func Project(t *row.Table, columns []int) (result *row.Table, names string) {
 		quoted = append(quoted, sqltext.Quote(t.Columns[column].Name))
 	}
 	return result, strings.Join(quoted, ", ")
+}
+
+// comparedKey returns the quoted names of the columns for a comparison. Those of the table's own
+// key identify one row.
+func (k Keyed) comparedKey() string {
+	var names []string
+	for _, column := range k.Key {
+		name := sqltext.Quote(k.Table.Columns[column].Name)
+		if k.isOwn {
+			name += exactkey.Of(k.Table).Collate(column)
+		}
+		names = append(names, name)
+	}
+	return strings.Join(names, ", ")
 }
 
 // bind returns a placeholder and an argument for each value.
@@ -113,7 +129,7 @@ func Since(ctx context.Context, s feed.Snapshot, t *row.Table, then Moment) (His
 // selectWithKey returns the statement for some columns of at most limit rows that have a key.
 func selectWithKey(in Keyed, key []row.Value, columns []int, limit int) feed.Select {
 	result, selected := Project(in.Table, columns)
-	_, compared := Project(in.Table, in.Key)
+	compared := in.comparedKey()
 	placeholders, args := bind(in.Table.Engine, key)
 	sql := fmt.Sprintf("SELECT %s FROM %s WHERE (%s) = (%s) LIMIT %d", selected, sqltext.QuoteTable(in.Table.Identity()), compared, placeholders, limit)
 	return feed.Select{Table: result, SQL: sql, Args: args}
@@ -178,11 +194,12 @@ func AtBothEnds(ctx context.Context, s feed.Snapshot, t *row.Table, column, limi
 // KeysAfter returns a page of a table's keys in their order. after is nil for the first.
 func KeysAfter(ctx context.Context, s feed.Snapshot, t *row.Table, after row.Row, limit int) ([]row.Row, error) {
 	result, names := Project(t, t.Key)
+	compared := Own(t).comparedKey()
 	placeholders, args := bind(t.Engine, after)
 	condition := "TRUE"
 	if after != nil {
-		condition = fmt.Sprintf("(%s) > (%s)", names, placeholders)
+		condition = fmt.Sprintf("(%s) > (%s)", compared, placeholders)
 	}
-	sql := fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %d", names, sqltext.QuoteTable(t.Identity()), condition, names, limit)
+	sql := fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %d", names, sqltext.QuoteTable(t.Identity()), condition, compared, limit)
 	return s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: args})
 }

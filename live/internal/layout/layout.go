@@ -5,6 +5,7 @@ package layout
 import (
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -31,7 +32,7 @@ func Of(table, other *row.Table) (Order, bool) {
 	partition := other.Root != row.Name{}
 	switch {
 	case !partition:
-		return nil, same && slices.Equal(other.Key, table.Key)
+		return nil, same && slices.Equal(other.Key, table.Key) && slices.Equal(*exactkey.Of(other), *exactkey.Of(table))
 	case same:
 		return nil, true
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// KeyParam, followed by a position in the primary key, names a parameter of an admission.
+// KeyParam, followed by a position in the primary key, names a parameter of an admission or a
+// write. It finds one row also where several share a key: see package exactkey.
 const KeyParam = "_tidewire_key"
 
 // KeysParam, followed by such a position, names a list of an admission that takes several keys.

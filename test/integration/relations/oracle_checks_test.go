@@ -14,12 +14,13 @@ import (
 
 // checkSharing makes sure that the trial tests gates where the rules allow them. A translated
 // policy also asks for a signed-in actor, so the labels give each actor a board of their own.
+// So does an input whose column takes different values for equal.
 func (tr *trial) checkSharing() {
 	shared := tr.e.Stats().Shared
 	tr.counts.SharedResults += shared
 	for _, v := range tr.viewers {
 		seesBoard := tr.queries[v.query].Name == "board" && tr.expected(v, 0) != "[]"
-		if tr.shareable && tr.form == handWritten && tr.failing == nil && seesBoard && shared == 0 {
+		if tr.shareable && !tr.sharesKeys && tr.form == handWritten && tr.failing == nil && seesBoard && shared == 0 {
 			tr.fail(v, "no result is shared")
 		}
 	}
@@ -115,7 +116,7 @@ func (tr *trial) checkVisible(v *viewer, table string, includes map[string]query
 			tr.checkVisible(v, table, includes, element, latest)
 		}
 	case map[string]any:
-		id := must(strconv.Atoi(value["id"].(string)))
+		id := must(strconv.Atoi(strings.TrimSpace(value["id"].(string))))
 		version := versionOf(table, value)
 		states := tr.seen[sighting{askIndex(v.actor, v.input), version}]
 		listed := id < firstBulkID && slices.Contains(entityTables, table) // see [oracleSQL.versions]

@@ -30,9 +30,9 @@ func (w *workspace) root() (entity, where string) {
 		{"issue", pinned + " AND points < 4"},
 		{"issue", pinned + " AND coalesce(points, 0) < 4"},
 		{"issue", pinned + " AND person_id = $actor.id"},
-		{"issue", pinned + " AND id IN (SELECT issue_id FROM issue_label WHERE label_id < 3)"},
+		{"issue", pinned + " AND id IN (SELECT issue_id FROM issue_label WHERE label_id < " + w.idLiteral(3) + ")"},
 		{"issue", pinned + " OR points = 1"},
-		{"issue", "project_id IN ($p, 3)"},
+		{"issue", "project_id IN ($p, " + w.idLiteral(3) + ")"},
 		{"issue", "id = $p"},
 		{"issue", "person_id = $actor.id"},
 		{"issue", ""},
@@ -44,6 +44,14 @@ func (w *workspace) root() (entity, where string) {
 		{"person", ""},
 	}...)
 	return choice[0], choice[1]
+}
+
+// idLiteral returns an id for a condition. As a text, it stays above all lower ones of one digit.
+func (w *workspace) idLiteral(id int) string {
+	if w.sharesKeys {
+		return fmt.Sprintf("'%d'", min(id, 9))
+	}
+	return fmt.Sprint(id)
 }
 
 func (w *workspace) order() string {
@@ -96,7 +104,7 @@ func (w *workspace) board(name string) query.Definition {
 func (w *workspace) inbox(name string) query.Definition {
 	const through = "VISIBLE issue_label (issue_id, label_id)"
 	def := query.Definition{Name: name, Entity: "issue", Order: "i0 DESC NULLS LAST", Limit: 3, Columns: w.columns()}
-	def.Where = fmt.Sprint(pick(w.Rand, "", "project_id = $p AND "), "id < ", firstBulkID)
+	def.Where = fmt.Sprint(pick(w.Rand, "", "project_id = $p AND "), "id < ", w.idLiteral(firstBulkID))
 	activity := pick(w.Rand,
 		query.Include{One: "comment", On: map[string]string{"issue_id": "id"}, Order: "id DESC"},
 		query.Include{Count: "comment", By: "issue_id"},
@@ -216,11 +224,11 @@ func (w *workspace) includeWhere(table string, hasInput bool) string {
 		return ""
 	}
 	conditions := []string{"points < 3", "points < 3", "points >= parent.points", "coalesce(points, 0) < 3"}
-	if hasInput {
+	if hasInput && w.idType(table) == w.idType("project") {
 		conditions = append(conditions, "id <> $p")
 	}
 	if slices.Contains(columnsOf(table), "person_id") {
-		conditions = append(conditions, "person_id IN (SELECT person_id FROM member WHERE project_id = 1)")
+		conditions = append(conditions, "person_id IN (SELECT person_id FROM member WHERE project_id = "+w.idLiteral(1)+")")
 	}
 	if !w.shareable || w.IntN(4) == 0 {
 		conditions = append(conditions, "points <> $actor.id", "points = $actor.id")
@@ -263,7 +271,7 @@ func (o *oracleSQL) forAll(expression string) string {
 	var asks []string
 	for _, actor := range workspaceActors {
 		for _, input := range workspaceInputs {
-			asks = append(asks, fmt.Sprintf("SELECT %d AS actor, %d AS p", actor, input))
+			asks = append(asks, fmt.Sprintf("SELECT %d AS actor, %s AS p", actor, o.idLiteral(input)))
 		}
 	}
 	expression = strings.NewReplacer("$actor.id", "ask.actor", "$p", "ask.p").Replace(expression)
@@ -326,6 +334,13 @@ func (o *oracleSQL) array(object, rows, alias string) string {
 	return "(SELECT coalesce(json_agg(" + object + "), '[]') FROM (" + rows + ") " + alias + ")"
 }
 
+func (o *oracleSQL) keyOrder() []string {
+	if o.sharesKeys {
+		return []string{"id", "id COLLATE BINARY"}
+	}
+	return []string{"id"}
+}
+
 func orderAndLimit(order string, key []string, limit int) string {
 	terms := slices.DeleteFunc(append([]string{order}, key...), func(term string) bool { return term == "" })
 	if len(terms) == 0 {
@@ -367,7 +382,7 @@ func (o *oracleSQL) related(parent, parentTable string, inc query.Include) strin
 func (o *oracleSQL) aggregate(parent, parentTable string, inc query.Include) string {
 	kind, _, column := inc.Target()
 	if kind == "one" { // An order names the id of such an include.
-		return "(SELECT id" + o.related(parent, parentTable, inc) + orderAndLimit(inc.Order, []string{"id"}, 1) + ")"
+		return "(SELECT id" + o.related(parent, parentTable, inc) + orderAndLimit(inc.Order, o.keyOrder(), 1) + ")"
 	}
 	return "(SELECT " + kind + "(" + cmp.Or(column, "*") + ")" + o.related(parent, parentTable, inc) + ")"
 }
@@ -381,9 +396,9 @@ func (o *oracleSQL) include(parent, parentTable string, inc query.Include) strin
 	alias := o.alias()
 	object := o.object(alias, table, shownColumns(table, inc.Columns), inc.Include)
 	if kind == "many" {
-		return o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, []string{"id"}, inc.Limit), alias)
+		return o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, o.keyOrder(), inc.Limit), alias)
 	}
-	return "(" + o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, []string{"id"}, 1), alias) + " -> 0)"
+	return "(" + o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, o.keyOrder(), 1), alias) + " -> 0)"
 }
 
 // result returns a statement for the results of a query.
@@ -402,7 +417,7 @@ func (o *oracleSQL) result(def query.Definition) string {
 		if def.Page.Size > 0 {
 			limit = def.Page.Size + 1
 		}
-		return o.forAll(o.array(object, rows+orderAndLimit(order, []string{"id"}, limit), alias))
+		return o.forAll(o.array(object, rows+orderAndLimit(order, o.keyOrder(), limit), alias))
 	}
 	names, list := slices.Clone(def.Group), slices.Clone(def.Group)
 	for _, name := range slices.Sorted(maps.Keys(def.Values)) {
@@ -424,7 +439,7 @@ func (o *oracleSQL) result(def query.Definition) string {
 func (o *oracleSQL) versions() string {
 	var selects []string
 	for _, table := range entityTables {
-		selects = append(selects, fmt.Sprintf("SELECT '%s ' || id || ' ' || v AS version%s AND id < %d", table, o.visible(table), firstBulkID))
+		selects = append(selects, fmt.Sprintf("SELECT '%s ' || id || ' ' || v AS version%s AND CAST(id AS integer) < %d", table, o.visible(table), firstBulkID))
 	}
 	return o.forAll(o.array("version", strings.Join(selects, " UNION ALL "), o.alias()))
 }

@@ -24,6 +24,9 @@ type workspace struct {
 	// large names the table that also has rows with the ids from firstBulkID on, if any.
 	large      string
 	longBodies bool
+	// sharesKeys means that ids are texts such as '1' and '1 ', which only primary keys tell apart.
+	// It leaves out people, because a group of such ids has no defined spelling.
+	sharesKeys bool
 	// stamp counts the statements that write. Each stores it in the column v of its rows.
 	stamp  int
 	issues int // that newIssue has made
@@ -74,6 +77,13 @@ func initialRows(table string) int { return idRange[table] * 3 / 4 }
 
 func newWorkspace(r *rand.Rand, engine row.Engine, shareable bool) *workspace {
 	w := &workspace{Rand: r, engine: engine, shareable: shareable, longBodies: r.IntN(5) == 0}
+	w.generate()
+	return w
+}
+
+// generate chooses the rules and the setup.
+func (w *workspace) generate() {
+	r, engine := w.Rand, w.engine
 	w.chooseRules()
 	constrained := pick(r, 0, 50, 100) // the percentage of references that have a foreign key
 	full := pick(r, 0, 50, 100)
@@ -99,15 +109,19 @@ func newWorkspace(r *rand.Rand, engine row.Engine, shareable bool) *workspace {
 				existing[ref.column] = fmt.Sprint(w.lowID(most))
 			}
 			w.setup = append(w.setup, w.insert(table, id, existing))
+			if w.hasSharedKeys(table) && w.IntN(2) == 0 {
+				w.setup = append(w.setup, w.insert(table, idRange[table], existing))
+			}
 		}
 	}
-	w.addBulk()
+	if !w.sharesKeys { // The bulk is a range of numbers.
+		w.addBulk()
+	}
 	w.raises = pick(r, "", "", "raise_exception", "insufficient_privilege", "no_data_found")
 	if engine == row.PostgreSQL { // a table with pending checks cannot be altered
 		w.setup = append(w.setup, "SET CONSTRAINTS ALL IMMEDIATE")
 	}
 	w.setup = append(w.setup, afterwards...)
-	return w
 }
 
 func (w *workspace) chooseRules() {
@@ -154,22 +168,25 @@ func (w *workspace) createTable(table string, constrained int) (afterwards []str
 	if w.engine == row.PostgreSQL {
 		collation = `"und-x-icu"` // only the database knows this order
 	}
-	parts := []string{"id integer NOT NULL, v integer NOT NULL, title text COLLATE " + collation + ", points integer, big bigint, amount numeric, body text"}
+	parts := []string{"id " + w.idType(table) + " NOT NULL, v integer NOT NULL, title text COLLATE " + collation + ", points integer, big bigint, amount numeric, body text"}
 	key := "id"
 	refs := referencesOf(table)
 	junction := slices.Contains(junctionTables, table)
 	if junction && w.IntN(3) > 0 { // otherwise a link can exist twice
 		key = refs[0].column + ", " + refs[1].column
 	}
+	if w.sharesKeys {
+		key = strings.ReplaceAll(key, "id", "id COLLATE BINARY")
+	}
 	for _, ref := range refs {
-		column := ref.column + " integer"
+		column := ref.column + " " + w.idType(ref.target)
 		actions := []string{"", "ON DELETE CASCADE ON UPDATE CASCADE", "ON DELETE CASCADE ON UPDATE CASCADE"}
 		if junction {
 			column += " NOT NULL"
 		} else {
 			actions = append(actions, "ON DELETE SET NULL")
 		}
-		target := " REFERENCES " + ref.target + " (id) " + pick(w.Rand, actions...) + pick(w.Rand, "", " DEFERRABLE INITIALLY DEFERRED")
+		target := " REFERENCES " + ref.target + " " + pick(w.Rand, actions...) + pick(w.Rand, "", " DEFERRABLE INITIALLY DEFERRED")
 		switch {
 		case w.IntN(100) >= constrained:
 		case w.engine == row.PostgreSQL && w.IntN(6) == 0:
@@ -185,6 +202,23 @@ func (w *workspace) createTable(table string, constrained int) (afterwards []str
 	}
 	w.setup = append(w.setup, fmt.Sprintf("CREATE TABLE %s (%s, PRIMARY KEY (%s))", table, strings.Join(parts, ", "), key))
 	return afterwards
+}
+
+func (w *workspace) hasSharedKeys(table string) bool { return w.sharesKeys && table != "person" }
+
+func (w *workspace) idType(table string) string {
+	if w.hasSharedKeys(table) {
+		return "text COLLATE RTRIM"
+	}
+	return "integer"
+}
+
+// spell returns a literal for an id. With shared keys, it may be the second row of a low id.
+func (w *workspace) spell(table string, id int) string {
+	if w.hasSharedKeys(table) && id > initialRows(table) {
+		return fmt.Sprintf("'%d '", w.lowID(idRange[table]))
+	}
+	return fmt.Sprint(id)
 }
 
 // referencesTo returns values for a table's references: id for one column, and 1 for the others.
@@ -235,7 +269,7 @@ func (w *workspace) lowID(most int) int { return 1 + w.IntN(min(most, pick(w.Ran
 func (w *workspace) value(table, column string) string {
 	for _, ref := range referencesOf(table) {
 		if ref.column == column && (slices.Contains(junctionTables, table) || w.IntN(10) > 0) {
-			return fmt.Sprint(w.lowID(idRange[ref.target]))
+			return w.spell(ref.target, w.lowID(idRange[ref.target]))
 		}
 	}
 	if !slices.Contains(dataColumns, column) || w.IntN(7) == 0 {
@@ -268,7 +302,7 @@ func (w *workspace) value(table, column string) string {
 func (w *workspace) insert(table string, id int, given map[string]string) string {
 	w.stamp++
 	columns := columnsOf(table)
-	values := []string{fmt.Sprint(id), fmt.Sprint(w.stamp)}
+	values := []string{w.spell(table, id), fmt.Sprint(w.stamp)}
 	for _, column := range columns[2:] {
 		value, ok := given[column]
 		if !ok {
@@ -335,7 +369,10 @@ func (w *workspace) change() []string {
 		table = w.large
 	}
 	id := w.id(table)
-	byID := fmt.Sprint("id = ", id)
+	byID := "id = " + w.spell(table, id)
+	if w.sharesKeys {
+		byID += " COLLATE BINARY"
+	}
 	column := pick(w.Rand, columnsOf(table)[2:]...)
 	switch n := w.IntN(32); {
 	case n < 7:
@@ -353,7 +390,7 @@ func (w *workspace) change() []string {
 	case n < 27:
 		return append(w.insertChildren(table, id), w.insert(table, id, nil))
 	case n < 28:
-		return []string{w.update(table, "id", fmt.Sprint(w.id(table)), byID)}
+		return []string{w.update(table, "id", w.spell(table, w.id(table)), byID)}
 	case n < 29:
 		return []string{w.update(table, column, w.value(table, column), fmt.Sprint("id < 100 AND points = ", w.IntN(5)))}
 	case n < 30 && w.large != "":

@@ -288,7 +288,7 @@ func (tr *trial) acquire(e *engine, v *viewer) (*live.Entry, error) {
 	def := tr.queries[v.query]
 	var input json.RawMessage
 	if strings.Contains(def.Where, "$p") {
-		input = fmt.Appendf(nil, `{"p":%d}`, v.input)
+		input = fmt.Appendf(nil, `{"p":%s}`, strings.ReplaceAll(tr.idLiteral(v.input), "'", `"`))
 	}
 	return e.Acquire(tr.t.Context(), def.Name, input, fmt.Appendf(nil, `{"id":%d}`, v.actor))
 }

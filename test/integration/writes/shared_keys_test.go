@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -18,36 +17,56 @@ func worldOfSharedKeys(t *testing.T, visible string) *world {
 	w.exec(`CREATE TABLE stock (id text COLLATE NOCASE NOT NULL DEFAULT '', code text COLLATE RTRIM NOT NULL DEFAULT '',
 			team int, n int, note text, PRIMARY KEY (id COLLATE BINARY), UNIQUE (code COLLATE BINARY));
 		INSERT INTO stock VALUES ('a', 'x', 1, 0, 'ann-1'), ('A', 'x ', 2, 0, 'bob-2'), ('b', 'y', 1, 0, 'ann-3')`)
-	check(w.node.Entity(tidewire.Entity{Name: "stock", From: "stock", Visible: visible, Writable: []string{"code", "n"}}))
-	check(w.node.Query(tidewire.Query{Entity: "team", Guard: tidewire.Public, Definition: query.Definition{
-		Name: "stocks", Include: map[string]query.Include{"stock": {Many: "stock", By: "team"}},
-	}}))
+	serveStock(w, visible, "code", "n")
 	return w
 }
 
-func TestWritesRefuseASharedKey(t *testing.T) {
+// serveStock shows the table stock only as an include of teams.
+func serveStock(w *world, visible string, writable ...string) {
+	check(w.node.Entity(tidewire.Entity{Name: "stock", From: "stock", Visible: visible, Writable: writable}))
+	check(w.node.Query(tidewire.Query{Entity: "team", Guard: tidewire.Public, Definition: query.Definition{
+		Name: "stocks", Include: map[string]query.Include{"stock": {Many: "stock", By: "team"}},
+	}}))
+}
+
+func TestWritesChangeOneRowWithASharedKey(t *testing.T) {
 	t.Parallel()
 	for _, visible := range []string{inOwnTeam, "team = 1"} {
 		w := worldOfSharedKeys(t, visible)
-		update := tidewire.Write{Entity: "stock", Update: object{"n": 1}}
-		insert := tidewire.Write{Entity: "stock", Insert: object{"id": "$id", "team": 1}}
+		update := tidewire.Write{Update: object{"n": "$n"}}
+		upsert := tidewire.Write{Upsert: object{"id": "$id", "n": "$n"}}
+		insertInto := func(team int) tidewire.Write {
+			return tidewire.Write{Insert: object{"id": "$id", "team": team, "n": 0}}
+		}
 		for i, c := range []struct {
-			write     tidewire.Write
-			input     string
-			isRefused bool
+			write               tidewire.Write
+			input, answer, rows string
 		}{
-			{update, `{"id": "a"}`, true},
-			{tidewire.Write{Entity: "stock", Upsert: object{"code": "$code", "n": 2}, On: []string{"code"}}, `{"code": "x"}`, true},
-			{tidewire.Write{Entity: "stock", Delete: true}, `{"id": "a"}`, true},
-			{insert, `{"id": "B"}`, true},
-			{update, `{"id": "B"}`, false},
-			{insert, `{"id": "c"}`, false},
+			{update, `{"id": "a", "n": 1}`, `"id":"a"`, "A0 a1 b0"},
+			{update, `{"id": "A", "n": 2}`, "RECORD_GONE", "A0 a1 b0"},
+			{update, `{"id": "B", "n": 2}`, "RECORD_GONE", "A0 a1 b0"},
+			{update, `{"id": "b", "n": 1}`, `"id":"b"`, "A0 a1 b1"},
+			{upsert, `{"id": "a", "n": 2}`, `"id":"a"`, "A0 a2 b1"},
+			{upsert, `{"id": "A", "n": 3}`, "WRITE_FORBIDDEN", "A0 a2 b1"},
+			{upsert, `{"id": "b", "n": 2}`, `"id":"b"`, "A0 a2 b2"},
+			{tidewire.Write{Increment: object{"n": 1}}, `{"id": "a"}`, `"id":"a"`, "A0 a3 b2"},
+			{tidewire.Write{Increment: object{"n": 1}, Where: "n >= 0"}, `{}`, `"count":2`, "A0 a4 b3"},
+			{tidewire.Write{Update: object{"team": 2}}, `{"id": "b"}`, "WRITE_FORBIDDEN", "A0 a4 b3"},
+			{tidewire.Write{Upsert: object{"code": "$code", "n": 9}, On: []string{"code"}}, `{"code": "x"}`, "collation", "A0 a4 b3"},
+			{insertInto(2), `{"id": "B"}`, "WRITE_FORBIDDEN", "A0 a4 b3"},
+			{insertInto(1), `{"id": "B"}`, `"id":"B"`, "A0 B0 a4 b3"},
+			{tidewire.Write{Update: object{"team": 2}}, `{"id": "B"}`, "WRITE_FORBIDDEN", "A0 B0 a4 b3"},
+			{tidewire.Write{Delete: true}, `{"id": "A"}`, "RECORD_GONE", "A0 B0 a4 b3"},
+			{tidewire.Write{Delete: true}, `{"id": "a"}`, `"id":"a"`, "A0 B0 b3"},
+			{tidewire.Write{Delete: true}, `{"id": "b"}`, `"id":"b"`, "A0 B0"},
+			{tidewire.Write{Delete: true}, `{"id": "b"}`, "RECORD_GONE", "A0 B0"},
+			{tidewire.Write{Upsert: object{"id": "$id", "code": "z", "team": 1, "n": 5}}, `{"id": "b"}`, `"id":"b"`, "A0 B0 b5"},
 		} {
-			before := w.rows("SELECT * FROM stock")
+			c.write.Entity = "stock"
 			got := w.post("ann", w.declare(c.write), "", `{"input": `+c.input+"}")
-			after := w.rows("SELECT * FROM stock")
-			if slices.Equal(before, after) != c.isRefused || strings.Contains(got, "collation") != c.isRefused {
-				t.Errorf("write %d under %s: got %s and the rows %v, want a refusal: %t", i, visible, got, after, c.isRefused)
+			rows := strings.ReplaceAll(strings.Join(w.rows("SELECT id || n FROM stock ORDER BY 1"), " "), "'", "")
+			if rows != c.rows || !strings.Contains(got, c.answer) || strings.Contains(got, "bob-2") {
+				t.Errorf("write %d under %s: got %s and the rows %s, want %s and %s", i, visible, got, rows, c.answer, c.rows)
 			}
 		}
 	}
@@ -82,5 +101,40 @@ func TestResponsesTellParentsWithASharedKeyApart(t *testing.T) {
 	name := w.declare(tidewire.Write{SQL: []string{"UPDATE remarks SET stock = stock RETURNING id, note"}})
 	if got := w.post("ann", name, "", "{}"); fmt.Sprint(notesIn(got)) != "[ann-1]" {
 		t.Errorf("got %s, want only her note", got)
+	}
+}
+
+func TestResponsesTellListedRowsWithASharedKeyApart(t *testing.T) {
+	t.Parallel()
+	w := worldOfSharedKeys(t, inOwnTeam)
+	check(w.node.Query(tidewire.Query{Entity: "stock", Guard: tidewire.Public, Definition: query.Definition{Name: "list"}}))
+	for where, want := range map[string]string{"TRUE": "[ann-1 ann-3]", "team = 2": "[]", "note = 'ann-1'": "[ann-1]"} {
+		name := w.declare(tidewire.Write{SQL: []string{"UPDATE stock SET n = 1 WHERE " + where + " RETURNING id, note"}})
+		if got := w.post("ann", name, "", "{}"); fmt.Sprint(notesIn(got)) != want {
+			t.Errorf("where %s: got %s, want the notes %s", where, got, want)
+		}
+	}
+}
+
+func TestCanTellsRowsWithASharedKeyApart(t *testing.T) {
+	t.Parallel()
+	w := worldOfSharedKeys(t, inOwnTeam)
+	for id, want := range map[string]bool{"a": true, "A": false, "b": true, "B": false} {
+		if got := w.can("ann", "read", "stock", id); got != want {
+			t.Errorf("ann can read %s: got %t, want %t", id, got, want)
+		}
+	}
+}
+
+func TestResponsesFollowARespelledKeyThatIsNotASharedKey(t *testing.T) {
+	t.Parallel()
+	w := worldOfTwoOwners(t, onSQLite)
+	w.exec("CREATE TABLE stock (id text COLLATE NOCASE NOT NULL PRIMARY KEY, team int, note text)")
+	serveStock(w, "")
+	name := w.declare(tidewire.Write{SQL: []string{
+		"INSERT INTO stock VALUES ('B', 1, 'ann-1') RETURNING id, note", "UPDATE stock SET id = lower(id)",
+	}})
+	if got := w.post("ann", name, "", "{}"); fmt.Sprint(notesIn(got)) != "[ann-1]" {
+		t.Errorf("got %s, want her note", got)
 	}
 }

@@ -1,0 +1,151 @@
+package relations_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/internal/db/rowscan"
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// This is [TestEachFrameIsAStateThatItsActorMaySee] for [workspace.sharesKeys].
+func TestEachFrameIsAStateWithASharedKey(t *testing.T) {
+	runTrials(t, []string{"sqlite"}, func(tr *trial, seed uint64, rounds int) {
+		tr.workspace = &workspace{Rand: testenv.NewRand(seed, 4), engine: row.SQLite, shareable: seed%3 != 0, sharesKeys: true}
+		tr.generate()
+		tr.prepare(tr.randomQueries)
+		tr.run(rounds)
+	})
+}
+
+// openSharedKeys has a table whose primary key tells apart what its column takes for equal.
+func openSharedKeys(t *testing.T) (*database, *engine) {
+	t.Parallel()
+	db := openSQLite(t)
+	db.exec(`CREATE TABLE stock (id text COLLATE NOCASE NOT NULL, note text, PRIMARY KEY (id COLLATE BINARY));
+		INSERT INTO stock VALUES ('a', 'lower'), ('A', 'upper'), ('B', 'upper')`)
+	e := start(db)
+	check(t, e.DeclareEntity(live.Entity{Name: "stock", From: "stock"}))
+	return db, e
+}
+
+func TestListsFollowRowsWithASharedKey(t *testing.T) {
+	db, e := openSharedKeys(t)
+	check(t, e.DeclareOver("stock", query.Definition{Name: "all"}, nil))
+	all := e.open("all", "", 1)
+	e.want(all, "A a B")
+	for key, want := range map[string]int{`"A"`: 0, `"a"`: 1, `"b"`: -1} {
+		if got := must(e.Explain(t.Context(), all, []byte(key))).Index; got != want {
+			t.Errorf("%s is explained as row %d, want %d", key, got, want)
+		}
+	}
+	for _, step := range [][2]string{
+		{"DELETE FROM stock WHERE note = 'lower'", "A B"},
+		{"INSERT INTO stock VALUES ('b', 'lower')", "A B b"},
+		{"UPDATE stock SET id = 'a' WHERE id = 'A'", "a B b"},
+		{"REPLACE INTO stock VALUES ('B', 'new')", "a B b"},
+	} {
+		db.exec(step[0])
+		e.want(all, step[1])
+	}
+}
+
+func TestListsFollowAMigrationToASharedKey(t *testing.T) {
+	db, e := openSharedKeys(t)
+	const recreate = "DROP TABLE stock; CREATE TABLE stock (id text COLLATE NOCASE NOT NULL, note text, PRIMARY KEY (id COLLATE %s));"
+	db.exec(fmt.Sprintf(recreate, "NOCASE"))
+	check(t, e.DeclareOver("stock", query.Definition{Name: "all"}, nil))
+	all := e.open("all", "", 1)
+	db.exec(fmt.Sprintf(recreate, "BINARY") + "INSERT INTO stock VALUES ('a', '')")
+	e.await(all, "a")
+	db.exec("INSERT INTO stock VALUES ('A', '')")
+	e.want(all, "A a")
+}
+
+func TestCursorsTellRowsWithASharedKeyApart(t *testing.T) {
+	_, e := openSharedKeys(t)
+	for order, ids := range map[string]string{"id": "A a B", "id DESC": "B A a", "id COLLATE BINARY": "A B a", "note": "a A B"} {
+		name := strings.ReplaceAll(order, " ", "")
+		check(t, e.DeclareOver("stock", query.Definition{Name: name, Order: order, Page: query.Page{Size: 5}}, nil))
+		want := strings.Fields(ids)
+		notes := map[string]string{"a": "lower", "A": "upper", "B": "upper"}
+		for _, reverse := range []bool{false, true} {
+			for i, id := range want {
+				input := fmt.Sprintf(`{"from": {"id": %q, "note": %q}, "reverse": %t}`, id, notes[id], reverse)
+				e.want(e.open(name, input, 1), strings.Join(want[i:], " "))
+			}
+			slices.Reverse(want)
+		}
+	}
+}
+
+func TestTheLongestOrderHasACursorWithASharedKey(t *testing.T) {
+	db, e := openSharedKeys(t)
+	columns := strings.Fields("c d e f g h i")
+	from := `"id": "a"`
+	for _, name := range columns {
+		db.exec("ALTER TABLE stock ADD " + name + " int")
+		from += fmt.Sprintf(", %q: null", name)
+	}
+	check(t, e.DeclareOver("stock", query.Definition{Name: "long", Order: strings.Join(columns, ", "), Page: query.Page{Size: 5}}, nil))
+	e.want(e.open("long", `{"from": {`+from+"}}", 1), "a B")
+}
+
+func TestSearchTellsRowsWithASharedKeyApart(t *testing.T) {
+	db, e := openSharedKeys(t)
+	db.exec("CREATE VIRTUAL TABLE stock_fts USING fts5(id UNINDEXED, note); INSERT INTO stock_fts SELECT * FROM stock")
+	check(t, e.DeclareOver("stock", query.Definition{Name: "find", Where: "search(note, $q)"}, nil))
+	e.want(e.open("find", `{"q": "lower"}`, 1), "a")
+	e.want(e.open("find", `{"q": "upper"}`, 1), "A B")
+}
+
+func TestIncludesFindAllRowsWithASharedKey(t *testing.T) {
+	db, e := openSharedKeys(t)
+	db.exec(`CREATE TABLE shops (id integer PRIMARY KEY);
+		CREATE TABLE offers (id integer PRIMARY KEY, shop integer, stock text COLLATE NOCASE REFERENCES stock);
+		INSERT INTO shops VALUES (1), (2); INSERT INTO offers VALUES (1, 1, 'a'), (2, 1, 'B')`)
+	through := query.Include{Many: "stock", Through: "offers (shop, stock)"}
+	check(t, e.DeclareEntity(live.Entity{Name: "shop", From: "shops"}), e.DeclareEntity(live.Entity{Name: "offer", From: "offers"}),
+		e.DeclareOver("shop", query.Definition{Name: "shops", Include: map[string]query.Include{"related": through}}, nil),
+		e.DeclareOver("stock", query.Definition{Name: "stock", Include: map[string]query.Include{"related": {Many: "offer", By: "stock"}}}, nil))
+	shops, stock := e.open("shops", "", 1), e.open("stock", "", 1)
+	type parent struct{ Related []struct{ ID any } }
+	for _, step := range []struct {
+		sql   string
+		entry *live.Entry
+		want  string
+	}{
+		{"INSERT INTO offers VALUES (3, 2, 'a')", shops, "[{[{A} {a} {B}]} {[{A} {a}]}]"},
+		{"DELETE FROM offers WHERE id = 1", shops, "[{[{B}]} {[{A} {a}]}]"},
+		{"INSERT INTO stock VALUES ('b', '')", stock, "[{[{3}]} {[{3}]} {[{2}]} {[{2}]}]"},
+	} {
+		db.exec(step.sql)
+		e.settle(step.entry)
+		if got := fmt.Sprint(rowsOf[parent](step.entry)); got != step.want {
+			t.Errorf("after %s: got %s, want %s", step.sql, got, step.want)
+		}
+	}
+}
+
+func TestScansTellRowsWithASharedKeyApart(t *testing.T) {
+	db, _ := openSharedKeys(t)
+	table := db.table("stock")
+	check(t, db.Read(t.Context(), func(s feed.Snapshot) error {
+		first := must(rowscan.KeysAfter(t.Context(), s, table, nil, 1))
+		if rest := must(rowscan.KeysAfter(t.Context(), s, table, first[0], 9)); len(rest) != 2 {
+			t.Errorf("got the keys %v after %v, want both others", rest, first)
+		}
+		for id, want := range map[string]bool{"a": true, "A": false} {
+			if got := must(rowscan.IsUniqueIn(t.Context(), s, table, row.Row{row.TextValue(id)}, 1, nil)); got != want {
+				t.Errorf("the note of %s is unique: got %t, want %t", id, got, want)
+			}
+		}
+		return nil
+	}))
+}
