@@ -210,7 +210,7 @@ const (
 // Children are the rows of a table that refer to one row of another.
 type Children struct {
 	Table   *row.Table // has a key of one column
-	Columns []string   // hold Key
+	Columns []string   // in SQL; they hold Key
 	Parent  *row.Table
 	Key     []row.Value
 }
@@ -220,7 +220,7 @@ func (c Children) Age(ctx context.Context, s feed.Snapshot) (Age, error) {
 	var isChild []string
 	var key []any
 	for i, value := range c.Key {
-		isChild = append(isChild, fmt.Sprintf("%s = ?%d", sqltext.Quote(c.Columns[i]), i+3))
+		isChild = append(isChild, fmt.Sprintf("%s = ?%d", c.Columns[i], i+3))
 		key = append(key, query.Arg(row.SQLite, value))
 	}
 	deletion, err := LastDeletion(ctx, s, c.Parent, c.Key, "")

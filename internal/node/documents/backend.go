@@ -89,7 +89,7 @@ func (v *visit) ask(ctx context.Context, aliases []alias, action access.Action) 
 
 // requireRow returns an error if the row that the document belongs to does not exist.
 func (d *document) requireRow(ctx context.Context, l *layout) error {
-	found, err := d.service.read(ctx, l.selectAny(l.Entity.Name, l.EntityKey(), d.key))
+	found, err := d.service.read(ctx, l.selectAny(l.Entity.Name, l.entityColumns(), d.key))
 	if err == nil && len(found) == 0 {
 		return errNoRow(d.name)
 	}

@@ -191,7 +191,8 @@ func (t Tables) checkTouch(name string) error {
 // is altered resets the feed.
 type layout struct {
 	Tables
-	identity []string // see [Tables.Identity]
+	identity []string    // see [Tables.Identity]
+	compared []keyColumn // the same columns, for comparisons
 	touch    string
 	queued   bool // the table is the queue of the changed webhook
 	resets   uint64
@@ -218,7 +219,7 @@ func (s *Service) layoutOf(ctx context.Context, d *declaration) (*layout, error)
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{Tables: tables, identity: tables.Identity(), touch: d.Touch, queued: d.Notifies(), resets: resets}
+	l := &layout{Tables: tables, identity: tables.Identity(), compared: tables.identityColumns(), touch: d.Touch, queued: d.Notifies(), resets: resets}
 	key := tables.EntityKey()
 	d.entityKey.Store(&key)
 	d.layout.Store(l)

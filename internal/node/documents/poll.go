@@ -208,7 +208,7 @@ func (l *layout) selectEach(group []*document, expressions string, columns ...ro
 	for i, d := range group {
 		s.separate(i, " UNION ALL ")
 		s.text("SELECT ", strconv.Itoa(i), ", ", expressions, " FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ")
-		s.equals(l.identity, d.key)
+		s.equals(l.compared, d.key)
 	}
 	table := &row.Table{Name: l.Updates.Name, Engine: l.Updates.Engine, Columns: slices.Insert(columns, 0, l.computed("document", row.Int))}
 	return feed.Select{Table: table, SQL: s.sql.String(), Args: s.args}

@@ -89,7 +89,7 @@ func (t Tables) checkQueue() error {
 // selectUnnotifiedCounts selects the identity of each changed document, and its number of such
 // rows.
 func (l *layout) selectUnnotifiedCounts() feed.Select {
-	list := quotedList(l.identity)
+	list := exactList(l.compared)
 	s := l.statement("SELECT ", list, ", count(*) FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE NOT notified GROUP BY ", list, " LIMIT ", strconv.Itoa(documentsPerScan))
 	var columns []row.Column
 	for _, name := range l.identity {
@@ -110,7 +110,7 @@ func (s *Service) readNotification(ctx context.Context, c *changedDocument) (*no
 	l := c.layout
 	id := sqltext.Quote(l.idColumn().Name)
 	q := l.statement("SELECT ", id, ", coalesce(length(data), 0), substr(data, 1, ", strconv.Itoa(prefixBytes), "), actor FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE NOT notified AND ")
-	q.equals(l.identity, c.key)
+	q.equals(l.compared, c.key)
 	q.text(" ORDER BY ", id, " LIMIT ", strconv.Itoa(compactAtOnce))
 	rows, err := s.read(ctx, l.selection(q, l.idColumn(), l.computed("size", row.Int), l.computed("prefix", row.Bytes), l.computed(actorColumn, row.Text)))
 	n := &notification{of: c, actors: []string{}}

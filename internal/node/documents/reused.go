@@ -87,7 +87,7 @@ func (k leftovers) find(ctx context.Context, at rowguard.Place) (rowguard.Retain
 	if e == nil {
 		return rowguard.Retained{}, err
 	}
-	found, err := k.service.read(ctx, e.selectAny(e.Updates.Name, e.keyColumns(), e.key))
+	found, err := k.service.read(ctx, e.selectAny(e.Updates.Name, e.compared[:len(e.key)], e.key))
 	return rowguard.Retained{Exists: len(found) > 0}, err
 }
 
@@ -96,7 +96,7 @@ func (k leftovers) Age(ctx context.Context, at rowguard.Place) (age sqlitelog.Ag
 	if e == nil {
 		return sqlitelog.Unknown, err
 	}
-	children := sqlitelog.Children{Table: e.Updates, Columns: e.keyColumns(), Parent: e.Entity, Key: e.key}
+	children := sqlitelog.Children{Table: e.Updates, Columns: exactNames(e.compared[:len(e.key)]), Parent: e.Entity, Key: e.key}
 	err = k.service.cfg.Database.Read(ctx, func(s feed.Snapshot) (err error) {
 		age, err = children.Age(ctx, s)
 		return err

@@ -71,7 +71,7 @@ func (s *Service) insertFirst(ctx context.Context, l *layout, r newRow) (inserte
 		if err := l.lockDocument(ctx, tx, r.key); err != nil {
 			return err
 		}
-		present, err := tx.Select(ctx, l.selectAny(l.Updates.Name, l.identity, r.key))
+		present, err := tx.Select(ctx, l.selectAny(l.Updates.Name, l.compared, r.key))
 		inserted = len(present) == 0
 		if err != nil || !inserted {
 			return err

@@ -58,14 +58,6 @@ func (s *statement) argument(value any) {
 	s.text(mark, strconv.Itoa(len(s.args)))
 }
 
-func (s *statement) equals(columns []string, values []row.Value) {
-	for i, column := range columns {
-		s.separate(i, " AND ")
-		s.text(sqltext.Quote(column), " = ")
-		s.values(values[i])
-	}
-}
-
 func quotedList(names []string) string {
 	list := make([]string, len(names))
 	for i, name := range names {
@@ -86,7 +78,7 @@ func (l *layout) selection(s *statement, columns ...row.Column) feed.Select {
 }
 
 // selectAny selects one row if a table has any with some values.
-func (l *layout) selectAny(table row.Name, columns []string, values []row.Value) feed.Select {
+func (l *layout) selectAny(table row.Name, columns []keyColumn, values []row.Value) feed.Select {
 	s := l.statement("SELECT 1 FROM ", sqltext.QuoteTable(table), " WHERE ")
 	s.equals(columns, values)
 	s.text(" LIMIT 1")
@@ -97,12 +89,11 @@ func (l *layout) selectAny(table row.Name, columns []string, values []row.Value)
 // selectKeys selects a page of the keys of the rows that have edits. after is nil for the first.
 func (l *layout) selectKeys(after row.Row) feed.Select {
 	keys := &row.Table{Engine: l.Updates.Engine}
-	var names []string
 	for i, column := range l.Entity.Key {
 		keys.Columns = append(keys.Columns, l.Entity.Columns[column])
 		keys.Key = append(keys.Key, i)
-		names = append(names, sqltext.Quote(l.identity[i]))
 	}
+	names := exactNames(l.compared[:len(l.Reference)])
 	list := strings.Join(names, ", ")
 	s := l.statement("SELECT DISTINCT ", list, " FROM ", sqltext.QuoteTable(l.Updates.Name))
 	s.text(" WHERE ", strings.Join(names, " IS NOT NULL AND "), " IS NOT NULL")
@@ -117,7 +108,7 @@ func (l *layout) selectKeys(after row.Row) feed.Select {
 
 func (l *layout) selectOf(key []row.Value, expression string, kind row.Kind) feed.Select {
 	s := l.statement("SELECT ", sqltext.Quote(l.idColumn().Name), ", ", expression, " FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ")
-	s.equals(l.identity, key)
+	s.equals(l.compared, key)
 	return l.pairs(s, kind)
 }
 
@@ -134,7 +125,7 @@ func (l *layout) selectSizes(key []row.Value) feed.Select {
 func (l *layout) deleteRows(key, ids []row.Value) feed.Select {
 	id := sqltext.Quote(l.idColumn().Name)
 	s := l.statement("DELETE FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ")
-	s.equals(l.identity, key)
+	s.equals(l.compared, key)
 	s.text(" AND ", id, " IN (")
 	s.values(ids...)
 	s.text(") RETURNING ", id, ", data")

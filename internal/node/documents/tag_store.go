@@ -132,7 +132,7 @@ func (d *document) insertTag() error {
 		return err
 	}
 	return s.transact(ctx, func(tx write.Tx) error {
-		if edits, err := tx.Select(ctx, l.selectAny(l.Updates.Name, l.identity, d.key)); len(edits) == 0 {
+		if edits, err := tx.Select(ctx, l.selectAny(l.Updates.Name, l.compared, d.key)); len(edits) == 0 {
 			return cmp.Or(err, errNoEdits)
 		}
 		return l.insert(ctx, tx, newRow{key: d.key, data: d.ownTags.newTag(time.Now()).Encode(), notified: true})

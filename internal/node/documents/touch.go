@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -182,12 +181,8 @@ func (l *layout) setTouch(ctx context.Context, tx write.Tx, edits []edit) (touch
 	} else {
 		s.text("now()")
 	}
-	var columns, list []string
-	for _, c := range l.Entity.Key {
-		columns = append(columns, l.Entity.Columns[c].Name)
-		list = append(list, sqltext.Quote(l.Entity.Columns[c].Name))
-	}
-	key := strings.Join(list, ", ")
+	columns := l.entityColumns()
+	key := exactList(columns)
 	s.text(" WHERE (", key, ") IN (SELECT ", key, " FROM ", sqltext.QuoteTable(l.Entity.Name), " WHERE ")
 	for i, e := range edits {
 		s.separate(i, " OR ")

@@ -24,8 +24,9 @@ type site struct {
 	db         feed.Database
 	isPostgres bool
 	// run executes SQL as the application, and returns the first column of its rows as text.
-	run func(sql string) []string
-	log testenv.Buffer
+	run     func(sql string) []string
+	log     testenv.Buffer
+	webhook func(context.Context, tidewire.WebhookBatch) error
 }
 
 func newSite(t *testing.T, db *app.Database) *site {
@@ -82,7 +83,7 @@ func (s *site) Verify(context.Context, string) (auth.Identity, error) {
 
 func (s *site) declare(all declarations) *tidewire.Node {
 	n := app.NewNode(s.t, tidewire.Options{
-		Database: s.db, Backend: s, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
+		Database: s.db, Backend: s, Webhook: s.webhook, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			name, _ := auth.Token(r)
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: name}}, nil
