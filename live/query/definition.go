@@ -439,6 +439,16 @@ func totalOrder(t *row.Table, keys []row.OrderKey) []row.OrderKey {
 	return keys
 }
 
+// withoutSpellings returns an order without the columns that [totalOrder] has added a second time.
+func withoutSpellings(keys []row.OrderKey) []row.OrderKey {
+	for i, k := range keys {
+		if slices.ContainsFunc(keys[:i], func(earlier row.OrderKey) bool { return earlier.Column == k.Column }) {
+			return keys[:i]
+		}
+	}
+	return keys
+}
+
 // tieBreaker returns a column of the primary key as the end of an order. It compares bytes if only
 // the database knows the order of the collation.
 func tieBreaker(t *row.Table, column int) row.OrderKey {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -19,7 +20,7 @@ func (c *compiler) inherits(n *Nested, visible string, child *row.Table) bool {
 	if slices.ContainsFunc(clausesOf(parentRule), asksSignedIn) {
 		clauses = slices.DeleteFunc(clauses, asksSignedIn)
 	}
-	if len(clauses) != 1 || len(n.parent.Table.Key) != 1 {
+	if len(clauses) != 1 || len(n.parent.Table.Key) != 1 || exactkey.Of(n.parent.Table).Any() {
 		return false
 	}
 	t, _ := clauses[0].(syntax.Test)

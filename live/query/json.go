@@ -148,7 +148,7 @@ func (q *Query) Orderings() map[string]*Ordering {
 
 func (q *Query) ordering(keys []row.OrderKey) *Ordering {
 	o := &Ordering{Engine: q.Table.Engine.String()}
-	for _, k := range keys {
+	for _, k := range withoutSpellings(keys) {
 		c := q.terms[k.Column].Column
 		key := OrderingKey{Column: c.Name, Desc: k.Desc, Bytes: k.Bytes, Nulls: "last"}
 		if by, included := q.includeKeys[k.Column]; included && by.nested.Kind == "one" {

@@ -122,11 +122,7 @@ func (c *compiler) paginate() (err error) {
 }
 
 func (q *Query) checkCursor(keys []row.OrderKey) error {
-	columns := map[int]bool{}
-	for _, k := range keys {
-		columns[k.Column] = true
-	}
-	if len(columns) > maxCursorKeys {
+	if len(withoutSpellings(keys)) > maxCursorKeys {
 		return fmt.Errorf("an order has at most %d columns, with the primary key", maxCursorKeys)
 	}
 	for _, k := range keys {
@@ -147,10 +143,10 @@ func cursorParam(c row.Column) string { return "from." + c.Name }
 // start at the first condition.
 func (c *compiler) cursor() (parts []*node) {
 	c.part = "page"
+	columns := len(withoutSpellings(c.q.order))
 	for i, k := range slices.Backward(c.q.order) {
 		null := c.q.Definition.window.nulls>>i&1 == 1
-		isRepeated := slices.ContainsFunc(c.q.order[:i], func(earlier row.OrderKey) bool { return earlier.Column == k.Column })
-		if col := c.q.terms[k.Column].Column; !null && !isRepeated {
+		if col := c.q.terms[k.Column].Column; !null && i < columns {
 			typ := wide(col.Type)
 			c.q.params = append(c.q.params, param{name: cursorParam(col), typ: typ, known: true, used: true, stored: true, spec: Param{Max: MaxInput}})
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -159,6 +160,9 @@ func (c *compiler) quantified(t syntax.Test, not bool) *node {
 				c.fail(t.Left.Pos, "compare $now inside the subquery")
 			}
 			n.sub.link = c.markExpressions(c.compare(t.Left, opEq, result))
+			if s.ByKey {
+				c.linkByExactKey(n.sub)
+			}
 		}
 		// A client cannot tell which of its records are writable.
 		if c.part == "where" && c.depth == 0 && len(s.From) == 1 && !s.From[0].Writable {
@@ -176,6 +180,24 @@ func (c *compiler) quantified(t syntax.Test, not bool) *node {
 		return all.kids[0]
 	}
 	return all
+}
+
+// linkByExactKey makes IN VISIBLE and IN WRITABLE ask about one record where several share a key.
+// Another column than that key keeps its own collation, as in SQL. A value still matches every
+// spelling in a list that denies access.
+func (c *compiler) linkByExactKey(sub *subquery) {
+	link, table := sub.link, sub.sources[0].table
+	if !exactkey.Of(table).Any() || link.col < 0 {
+		return
+	}
+	left := c.q.terms[link.col].source
+	isColumn := link.col2 >= 0 && left != nil
+	isOwnKey := isColumn && left.table.Identity() == table.Identity() && isKey(table, link.col-left.base)
+	if !isOwnKey && (isColumn || c.denies) {
+		return
+	}
+	link.bytes = true
+	c.rerun(link, "the primary key of %s has another collation than its column", table.Name)
 }
 
 // scalar compiles a subquery that gives one value.
@@ -208,10 +230,13 @@ func (w *writer) quantified(n *node) {
 	case link == nil:
 		w.text(not, "EXISTS ")
 	case link.col2 >= 0:
-		w.column(link.col)
+		w.key(row.OrderKey{Column: link.col, Bytes: link.bytes})
 		w.text(" ", not, "IN ")
 	default:
 		w.arg(link.arg)
+		if link.bytes {
+			w.text(" COLLATE BINARY")
+		}
 		w.text(" ", not, "IN ")
 	}
 	w.subquery(n.sub)

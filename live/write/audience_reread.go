@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -77,7 +78,7 @@ func selectCells(subjects []*subject) (sqltx.Statement, error) {
 	b := &builder{t: t}
 	if len(keys) == 1 {
 		b.text("SELECT 0, ", subjects[0].selectList(), " FROM ", b.table(), " AS t")
-		b.whereEqual(t.Key, keys[0], nil) // A statement may have changed the spelling.
+		b.where(t.Key, keys[0])
 	} else {
 		b.text("SELECT k.column1, ", subjects[0].selectList())
 		b.fromNumberedKeys(keys)
@@ -98,7 +99,7 @@ func (b *builder) fromNumberedKeys(keys []row.Row) {
 	for i, c := range b.t.Key {
 		name := sqltext.Quote(b.t.Columns[c].Name)
 		b.text(", (SELECT ", name, " FROM ", b.table(), " LIMIT 0)")
-		tests = append(tests, "t."+name+" = k.column"+strconv.Itoa(i+2))
+		tests = append(tests, "t."+name+exactkey.Of(b.t).Collate(c)+" = k.column"+strconv.Itoa(i+2))
 	}
 	for n, keyed := range keys {
 		b.text("), (", strconv.Itoa(n))

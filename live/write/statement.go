@@ -6,7 +6,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -125,11 +124,7 @@ func placeholder(e row.Engine, n int) string {
 
 // where names the record by its key.
 func (b *builder) where(key []int, record row.Row) {
-	b.whereEqual(key, record, exactColumns(b.t, key))
-}
-
-// whereEqual compares the exact columns by their bytes, and the others under their collations.
-func (b *builder) whereEqual(key []int, record row.Row, exact exactkey.Columns) {
+	exact := exactColumns(b.t, key)
 	for i, c := range key {
 		name := sqltext.Quote(b.t.Columns[c].Name)
 		b.text([]string{" WHERE ", " AND "}[min(i, 1)], name, " = ")

@@ -149,3 +149,47 @@ func TestScansTellRowsWithASharedKeyApart(t *testing.T) {
 		return nil
 	}))
 }
+
+func TestEntitiesTellRowsWithASharedKeyApart(t *testing.T) {
+	db, e := openSharedKeys(t)
+	check(t, e.DeclareEntity(live.Entity{Name: "lower", From: "stock", Visible: "note = 'lower'"}),
+		e.DeclareEntity(live.Entity{Name: "editable", From: "stock", Write: "note = 'lower'"}))
+	cases := []struct{ where, input, before, after string }{
+		{"id IN VISIBLE lower", "", "a", "A"},
+		{"id NOT IN VISIBLE lower", "", "A B", "a B"},
+		{"id = $id AND id IN WRITABLE editable", `{"id": "a"}`, "a", "A"},
+		{"$id IN WRITABLE editable", `{"id": "A"}`, "", "A a B"},
+		{"$id NOT IN VISIBLE lower", `{"id": "A"}`, "", ""},
+		{"id IN (SELECT id FROM stock WHERE note = 'lower')", "", "A a", "A a"},
+	}
+	var entries []*live.Entry
+	for i, c := range cases {
+		name := fmt.Sprint("q", i)
+		check(t, e.DeclareOver("stock", query.Definition{Name: name, Where: c.where}, nil))
+		entries = append(entries, e.open(name, c.input, 1))
+		e.want(entries[i], c.before)
+	}
+	db.exec("UPDATE stock SET note = iif(note = 'lower', 'upper', 'lower') WHERE id = 'a'")
+	for i, c := range cases {
+		e.want(entries[i], c.after)
+	}
+}
+
+func TestAnIncludeWithASharedKeyKeepsItsRule(t *testing.T) {
+	_, e := openSharedKeys(t)
+	includes := map[string]query.Include{"details": {Count: "detail", By: "id"}}
+	check(t, e.DeclareEntity(live.Entity{Name: "lower", From: "stock", Visible: "note = 'lower'"}),
+		e.DeclareEntity(live.Entity{Name: "detail", From: "stock", Visible: "id IN VISIBLE lower"}),
+		e.DeclareOver("lower", query.Definition{Name: "q", Include: includes}, nil))
+	if got := fmt.Sprint(rowsOf[struct{ Details int }](e.open("q", "", 1))); got != "[{1}]" {
+		t.Errorf("got the counts %s, want one row with one detail", got)
+	}
+}
+
+func TestClientsGetTheUsualOrderOfASharedKey(t *testing.T) {
+	db, _ := openSharedKeys(t)
+	q := must(query.Compile(query.Definition{Name: "q"}, db.table("stock")))
+	if got := q.Ordering().Keys; !slices.Equal(got, []query.OrderingKey{{Column: "id", Nulls: "first"}}) {
+		t.Errorf("got %v, want the key once, as files of generated types have it", got)
+	}
+}

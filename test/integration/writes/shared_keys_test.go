@@ -138,3 +138,16 @@ func TestResponsesFollowARespelledKeyThatIsNotASharedKey(t *testing.T) {
 		t.Errorf("got %s, want her note", got)
 	}
 }
+
+func TestResponsesOmitAValueCopiedFromASharedKey(t *testing.T) {
+	t.Parallel()
+	for _, where := range []string{"note = 'ann-1'", "team = 1"} {
+		w := worldOfSharedKeys(t, inOwnTeam)
+		name := w.declare(tidewire.Write{SQL: []string{
+			"UPDATE stock SET team = 3, note = (SELECT note FROM stock WHERE team = 2) WHERE " + where + " RETURNING id, note",
+		}})
+		if got := w.post("ann", name, "", "{}"); !strings.Contains(got, `"id":"a"`) || len(notesIn(got)) > 0 {
+			t.Errorf("where %s: got %s, want her keys without a note", where, got)
+		}
+	}
+}
