@@ -20,8 +20,11 @@ func (c *compiler) inherits(n *Nested, visible string, child *row.Table) bool {
 	if slices.ContainsFunc(clausesOf(parentRule), asksSignedIn) {
 		clauses = slices.DeleteFunc(clauses, asksSignedIn)
 	}
-	if len(clauses) != 1 || len(n.parent.Table.Key) != 1 || exactkey.Of(n.parent.Table).Any() {
+	if len(clauses) != 1 || len(n.parent.Table.Key) != 1 {
 		return false
+	}
+	if exactkey.Of(child).Any() && child.Identity() == n.parent.Table.Identity() {
+		return false // The rule may be stricter than the join: see [compiler.linkByExactKey].
 	}
 	t, _ := clauses[0].(syntax.Test)
 	if len(t.Selects) != 1 || len(t.Selects[0].From) != 1 || t.Not {
