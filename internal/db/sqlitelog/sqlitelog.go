@@ -209,10 +209,10 @@ const (
 
 // Children are the rows of a table that refer to one row of another.
 type Children struct {
-	Table   *row.Table // has a key of one column
-	Columns []string   // in SQL; they hold Key
-	Parent  *row.Table
-	Key     []row.Value
+	Table    *row.Table // has a key of one column
+	Operands [][]string // for each value of Key, the SQL expressions that equal it
+	Parent   *row.Table
+	Key      []row.Value
 }
 
 // Age compares the children with the last deletion of their parent's key.
@@ -220,7 +220,9 @@ func (c Children) Age(ctx context.Context, s feed.Snapshot) (Age, error) {
 	var isChild []string
 	var key []any
 	for i, value := range c.Key {
-		isChild = append(isChild, fmt.Sprintf("%s = ?%d", c.Columns[i], i+3))
+		for _, operand := range c.Operands[i] {
+			isChild = append(isChild, fmt.Sprintf("%s = ?%d", operand, i+3))
+		}
 		key = append(key, query.Arg(row.SQLite, value))
 	}
 	deletion, err := LastDeletion(ctx, s, c.Parent, c.Key, "")

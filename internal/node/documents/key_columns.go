@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -18,6 +19,12 @@ type keyColumn struct {
 
 func (c keyColumn) exact() string { return sqltext.Quote(c.name) + c.inBytes }
 
+// operands returns the column under its own collation, which its index has, and then in bytes if
+// that differs.
+func (c keyColumn) operands() []string {
+	return slices.Compact([]string{sqltext.Quote(c.name), c.exact()})
+}
+
 // entityColumns returns those of [Tables.EntityKey].
 func (t Tables) entityColumns() (columns []keyColumn) {
 	for _, i := range t.Entity.Key {
@@ -26,15 +33,30 @@ func (t Tables) entityColumns() (columns []keyColumn) {
 	return columns
 }
 
-// identityColumns returns those of [Tables.Identity].
-func (t Tables) identityColumns() (columns []keyColumn) {
+// referenceColumns returns those of [Tables.Reference].
+func (t Tables) referenceColumns() (columns []keyColumn) {
 	for i, name := range t.Reference {
 		columns = append(columns, keyColumn{name, t.referenceInBytes(name, t.Entity.Key[i])})
 	}
+	return columns
+}
+
+// identityColumns returns those of [Tables.Identity].
+func (t Tables) identityColumns() []keyColumn {
+	columns := t.referenceColumns()
 	for _, name := range t.Mapped {
 		columns = append(columns, keyColumn{name: name})
 	}
 	return columns
+}
+
+// ReferenceOperands returns, for each column of [Tables.Reference], the SQL expressions that must
+// all equal that part of a row's key.
+func (t Tables) ReferenceOperands() (operands [][]string) {
+	for _, column := range t.referenceColumns() {
+		operands = append(operands, column.operands())
+	}
+	return operands
 }
 
 // referenceInBytes returns [keyColumn.inBytes] for a column of the foreign key. The database
@@ -56,24 +78,20 @@ func (t Tables) referenceInBytes(name string, target int) string {
 	return ""
 }
 
-// equals compares each column under its own collation too, which its index has.
 func (s *statement) equals(columns []keyColumn, values []row.Value) {
 	for i, column := range columns {
-		s.separate(i, " AND ")
-		s.text(sqltext.Quote(column.name), " = ")
-		s.values(values[i])
-		if column.inBytes != "" {
-			s.text(" AND ", column.exact(), " = ")
+		for j, operand := range column.operands() {
+			s.separate(i+j, " AND ")
+			s.text(operand, " = ")
 			s.values(values[i])
 		}
 	}
 }
 
-func exactNames(columns []keyColumn) (names []string) {
+func exactList(columns []keyColumn) string {
+	var names []string
 	for _, column := range columns {
 		names = append(names, column.exact())
 	}
-	return names
+	return strings.Join(names, ", ")
 }
-
-func exactList(columns []keyColumn) string { return strings.Join(exactNames(columns), ", ") }

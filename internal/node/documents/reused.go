@@ -96,7 +96,7 @@ func (k leftovers) Age(ctx context.Context, at rowguard.Place) (age sqlitelog.Ag
 	if e == nil {
 		return sqlitelog.Unknown, err
 	}
-	children := sqlitelog.Children{Table: e.Updates, Columns: exactNames(e.compared[:len(e.key)]), Parent: e.Entity, Key: e.key}
+	children := sqlitelog.Children{Table: e.Updates, Operands: e.ReferenceOperands(), Parent: e.Entity, Key: e.key}
 	err = k.service.cfg.Database.Read(ctx, func(s feed.Snapshot) (err error) {
 		age, err = children.Age(ctx, s)
 		return err

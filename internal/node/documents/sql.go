@@ -89,11 +89,20 @@ func (l *layout) selectAny(table row.Name, columns []keyColumn, values []row.Val
 // selectKeys selects a page of the keys of the rows that have edits. after is nil for the first.
 func (l *layout) selectKeys(after row.Row) feed.Select {
 	keys := &row.Table{Engine: l.Updates.Engine}
+	var names []string
 	for i, column := range l.Entity.Key {
 		keys.Columns = append(keys.Columns, l.Entity.Columns[column])
 		keys.Key = append(keys.Key, i)
+		names = append(names, sqltext.Quote(l.Reference[i]))
 	}
-	names := exactNames(l.compared[:len(l.Reference)])
+	// The exact spellings come last, so that the index of the columns still gives the order.
+	for i, column := range l.referenceColumns() {
+		if column.inBytes != "" {
+			keys.Columns = append(keys.Columns, keys.Columns[i])
+			keys.Key[i] = len(names)
+			names = append(names, column.exact())
+		}
+	}
 	list := strings.Join(names, ", ")
 	s := l.statement("SELECT DISTINCT ", list, " FROM ", sqltext.QuoteTable(l.Updates.Name))
 	s.text(" WHERE ", strings.Join(names, " IS NOT NULL AND "), " IS NOT NULL")

@@ -19,8 +19,29 @@ func (x *examination) documentRows(ctx context.Context) {
 	for i, doc := range x.cfg.Documents {
 		// A table that does not fit has its own finding.
 		if tables, err := server.DescribeDocument(ctx, x.db, x.cfg, doc); err == nil {
-			x.unreadableRows(ctx, x.db, listed("documents", i, doc.Pattern), tables)
+			subject := listed("documents", i, doc.Pattern)
+			x.unreadableRows(ctx, x.db, subject, tables)
+			x.misspelledEdits(ctx, subject, tables)
 		}
+	}
+}
+
+// maxRespellings bounds the rows whose misspelled edits one run reports for a declaration.
+const maxRespellings = 100
+
+// misspelledEdits finds the edits that match a row only under their own column's collation.
+func (x *examination) misspelledEdits(ctx context.Context, subject declaration, t documents.Tables) {
+	if x.db.Engine() != row.SQLite || !t.HasLooseReference() {
+		return
+	}
+	updates, err := selectTexts(ctx, x.db, t.RespellingSQL(maxRespellings))
+	if err != nil {
+		x.failDatabase(err)
+	}
+	for _, update := range updates {
+		x.warn("DOCUMENT_KEY_SPELLING", subject.name,
+			fmt.Sprintf("%s: a document lacks edits that have its key in another spelling; they may be its own, or those of a deleted row", subject),
+			"if they are its own, run "+update[0].Text())
 	}
 }
 

@@ -63,11 +63,13 @@ func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase 
 	}
 	lines := []string{"CREATE TABLE " + table + " (", "  id " + id + ","}
 	var columns, targets []string
+	var operands [][]string
 	for _, k := range entity.Key {
 		c := entity.Columns[k]
 		column := strings.TrimSuffix(entity.Name.Table, "s") + "_" + c.Name
 		columns = append(columns, column)
 		targets = append(targets, c.Name)
+		operands = append(operands, []string{sqltext.Quote(column)})
 		lines = append(lines, fmt.Sprintf("  %s %s NOT NULL,", sqltext.Quote(column), c.Type.Name))
 	}
 	for _, column := range mapped {
@@ -84,7 +86,7 @@ func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase 
 		lines = append(lines, documents.QueueIndexDDL(name, entity.Engine, slices.Concat(columns, mapped)))
 	}
 	if entity.Engine == row.SQLite {
-		lines = append(lines, cascadeDDL(name, entity, columns))
+		lines = append(lines, cascadeDDL(name, entity, operands))
 	}
 	if supabase {
 		lines = append(lines, enableRowSecurity(name))
@@ -96,21 +98,35 @@ func cascadeName(updates row.Name) string { return updates.Table + "_cascade" }
 
 // cascadeDDL returns a trigger that deletes a document with its row. SQLite follows ON DELETE
 // CASCADE only on the connections that have turned foreign keys on.
-func cascadeDDL(updates row.Name, entity *row.Table, reference []string) string {
-	conditions := make([]string, len(reference))
-	for i, column := range reference {
-		conditions[i] = sqltext.Quote(column) + " = old." + sqltext.Quote(entity.Columns[entity.Key[i]].Name)
+func cascadeDDL(updates row.Name, entity *row.Table, operands [][]string) string {
+	var conditions []string
+	for i, key := range entity.Key {
+		for _, operand := range operands[i] {
+			conditions = append(conditions, operand+" = old."+sqltext.Quote(entity.Columns[key].Name))
+		}
 	}
 	return fmt.Sprintf("CREATE TRIGGER %s AFTER DELETE ON %s BEGIN DELETE FROM %s WHERE %s; END;",
 		sqltext.Quote(cascadeName(updates)), sqltext.Quote(entity.Name.Table), sqltext.Quote(updates.Table), strings.Join(conditions, " AND "))
 }
 
 func (x *examination) documentCascade(ctx context.Context, db feed.Database, subject declaration, t documents.Tables) error {
-	found, err := holds(ctx, db, "SELECT '' FROM sqlite_schema WHERE type = 'trigger' AND name = ?1", cascadeName(t.Updates.Name))
+	const named = "SELECT '' FROM sqlite_schema WHERE type = 'trigger' AND name = ?1"
+	name := cascadeName(t.Updates.Name)
+	create := cascadeDDL(t.Updates.Name, t.Entity, t.ReferenceOperands())
+	found, err := holds(ctx, db, named, name)
 	if err == nil && !found {
 		x.warn("DOCUMENT_WITHOUT_CASCADE", subject.name,
 			fmt.Sprintf("%s: a program with foreign keys off leaves the document of a deleted row for the next row with its key", subject),
-			cascadeDDL(t.Updates.Name, t.Entity, t.Reference))
+			create)
+	}
+	if !found || !t.HasLooseReference() {
+		return err
+	}
+	isLoose, err := holds(ctx, db, named+" AND tbl_name = ?2 COLLATE NOCASE AND sql NOT LIKE '%COLLATE%BINARY%'", name, t.Entity.Table)
+	if isLoose {
+		x.warn("DOCUMENT_WITHOUT_CASCADE", subject.name,
+			fmt.Sprintf("%s: the trigger %s lacks COLLATE BINARY, so it can delete the document of a row whose key differs only in spelling", subject, name),
+			fmt.Sprintf("DROP TRIGGER %s; %s", sqltext.Quote(name), create))
 	}
 	return err
 }

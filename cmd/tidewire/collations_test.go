@@ -1,0 +1,139 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// onCaseSensitiveKeys runs a test with each way to declare such a key on SQLite.
+func onCaseSensitiveKeys(t *testing.T, test func(t *testing.T, key string)) {
+	t.Parallel()
+	for name, key := range map[string]string{
+		"plain":      "id text PRIMARY KEY",
+		"overriding": "id text COLLATE NOCASE, PRIMARY KEY (id COLLATE BINARY)",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, key)
+		})
+	}
+}
+
+// collatedApp is a SQLite database whose application has foreign keys off.
+type collatedApp struct {
+	t    *testing.T
+	yaml string
+	sql  func(string)
+}
+
+// newCollatedApp has pages, and a table of their edits whose foreign key column ignores case.
+func newCollatedApp(t *testing.T, key string) *collatedApp {
+	path, sql := sqliteFile(t, "CREATE TABLE pages (owner text, "+key+`);
+		CREATE TABLE edits (id INTEGER PRIMARY KEY, page text COLLATE NOCASE REFERENCES pages, data BLOB);
+		CREATE INDEX edits_page ON edits (page)`)
+	// The pragma has no effect inside a transaction.
+	sql("COMMIT; PRAGMA foreign_keys = OFF; BEGIN")
+	return &collatedApp{t, documentConfig("sqlite:"+path, "'page.{id}'"), sql}
+}
+
+func (a *collatedApp) addEdit(page string, client byte, text string) {
+	a.sql(fmt.Sprintf("INSERT INTO edits (page, data) VALUES ('%s', x'0101%02x0004010174%02x%x00')", page, client, len(text), text))
+}
+
+func (a *collatedApp) doctor() string { return mustRun(a.t, "doctor", "-c", writeConfig(a.t, a.yaml)) }
+
+// applyFix runs the statements that doctor prints for a finding, which must then be gone.
+func (a *collatedApp) applyFix(code, statements string) {
+	a.t.Helper()
+	report := a.doctor()
+	wantInText(a.t, report, code)
+	for _, statement := range regexp.MustCompile(statements).FindAllString(report, -1) {
+		a.sql(statement)
+	}
+	if report := a.doctor(); strings.Contains(report, code) {
+		a.t.Errorf("%s remains after its fix:\n%s", code, report)
+	}
+}
+
+func TestPrintedTriggerKeepsTheDocumentOfAnotherSpelling(t *testing.T) {
+	t.Parallel()
+	for name, installed := range map[string]string{
+		"missing":  "SELECT 1",
+		"released": `CREATE TRIGGER "edits_cascade" AFTER DELETE ON "pages" BEGIN DELETE FROM "edits" WHERE "page" = old."id"; END`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			onCaseSensitiveKeys(t, func(t *testing.T, key string) {
+				a := newCollatedApp(t, key)
+				a.sql(installed + "; INSERT INTO pages VALUES ('ann', 'a'), ('bob', 'A')")
+				a.addEdit("a", 1, "lower")
+				a.addEdit("A", 2, "upper")
+				a.applyFix("DOCUMENT_WITHOUT_CASCADE", `(DROP|CREATE) TRIGGER.*;`)
+				a.sql("DELETE FROM pages WHERE owner = 'ann'; INSERT INTO pages VALUES ('eve', 'a')")
+				operator := reloadable{running: serve(t, a.yaml, nil)}
+				operator.want(reloadKey, "GET /v1/documents/page.A", 200, "upper")
+				operator.want(reloadKey, "GET /v1/documents/page.a", 200, "!lower")
+			})
+		})
+	}
+}
+
+func TestDoctorMigratesEditsOfAnotherSpelling(t *testing.T) {
+	onCaseSensitiveKeys(t, func(t *testing.T, key string) {
+		a := newCollatedApp(t, key)
+		a.sql("INSERT INTO pages (id) VALUES ('A'), ('b'), ('B'), ('C'), ('O''Neil')")
+		for i, page := range []string{"a", "A", "b", "B", "c", "o''neil", "deleted"} {
+			a.addEdit(page, byte(i), "of "+page)
+		}
+		operator := reloadable{running: serve(t, a.yaml, nil)}
+		operator.want(reloadKey, "GET /v1/documents/page.A", 200, "of A", "!of a")
+		a.applyFix("DOCUMENT_KEY_SPELLING", `UPDATE .*;`)
+		operator.awaitResponse("/v1/documents/page.A", "of A", "of a")
+		operator.want(reloadKey, "GET /v1/documents/page.B", 200, "of B", "!of b")
+		operator.want(reloadKey, "GET /v1/documents/page.C", 200, "of c")
+	})
+}
+
+func TestDoctorKeepsAReferenceFromMatchingAnotherSpelling(t *testing.T) {
+	onCaseSensitiveKeys(t, func(t *testing.T, key string) {
+		a := newCollatedApp(t, key)
+		a.sql(`CREATE TABLE notes (id INTEGER PRIMARY KEY, page text COLLATE NOCASE REFERENCES pages, body text);
+			INSERT INTO pages VALUES ('ann', 'a'); INSERT INTO notes VALUES (1, 'a', 'exact'), (2, 'A', 'misspelled')`)
+		a.yaml = strings.Replace(a.yaml, "from: pages}", "from: pages, visible: owner = $actor.id}, {name: note, from: notes, visible: page IN VISIBLE page}", 1)
+		a.yaml += "auth: {jwt: {secret: " + jwtSecret + "}}\nqueries: [{name: notes, entity: note, guard: authenticated}]\n"
+		s := reloadable{running: serve(t, a.yaml, nil)}
+		s.awaitResponse("/v1/findings", "REFERENCE_COLLATION")
+		a.applyFix("REFERENCE_COLLATION", `CREATE UNIQUE INDEX.*;`)
+		a.sql("INSERT OR IGNORE INTO pages VALUES ('eve', 'A')")
+		for user, want := range map[string]int{"ann": 2, "eve": 0} {
+			notes := mustRun(t, "query", "notes", "--once", "--url", s.url, "--token", token(t, user, nil))
+			if strings.Count(notes, "body") != want {
+				t.Errorf("%s sees %s, want %d notes", user, notes, want)
+			}
+		}
+	})
+}
+
+func TestDoctorFindsReferencesThatMatchAnotherSpelling(t *testing.T) {
+	t.Parallel()
+	const single, composite = "page text COLLATE NOCASE REFERENCES pages", "org int, page text COLLATE RTRIM, FOREIGN KEY (org, page) REFERENCES pages"
+	for _, c := range []struct{ key, reference, index, want string }{
+		{"id text PRIMARY KEY", "page text REFERENCES pages", "", ""},
+		{"id text COLLATE nocase PRIMARY KEY", single, "", ""},
+		{"id int PRIMARY KEY", single, "", ""},
+		{"id INTEGER PRIMARY KEY", single, "", ""},
+		{"org int, id text COLLATE RTRIM, PRIMARY KEY (org, id)", composite, "", ""},
+		{"org int, id text, PRIMARY KEY (org, id)", composite, "", `("org", "id" COLLATE RTRIM)`},
+		{"id text PRIMARY KEY", single, "CREATE INDEX i ON pages (id COLLATE NOCASE)", `("id" COLLATE NOCASE)`},
+		{"id text PRIMARY KEY", single, "CREATE UNIQUE INDEX i ON pages (id COLLATE NOCASE) WHERE owner IS NULL", `("id" COLLATE NOCASE)`},
+		{"id text PRIMARY KEY, UNIQUE (owner, id COLLATE NOCASE)", single, "", `("id" COLLATE NOCASE)`},
+		{"id int PRIMARY KEY, slug text UNIQUE", single + " (SLUG)", "", `("slug" COLLATE NOCASE)`},
+	} {
+		path, _ := sqliteFile(t, fmt.Sprintf("CREATE TABLE pages (owner text, %s); CREATE TABLE members (id INTEGER PRIMARY KEY, %s); %s", c.key, c.reference, c.index))
+		report := mustRun(t, "doctor", "-c", writeConfig(t, "database: sqlite:"+path+"\nentities: [{name: page, from: pages}]"))
+		if strings.Contains(report, "REFERENCE_COLLATION") != (c.want != "") || !strings.Contains(report, c.want) {
+			t.Errorf("%+v:\n%s", c, report)
+		}
+	}
+}
