@@ -95,6 +95,19 @@ func TestDoctorMigratesEditsOfAnotherSpelling(t *testing.T) {
 	})
 }
 
+func TestDoctorDoesNotChooseBetweenRowsOfAnotherSpelling(t *testing.T) {
+	onCaseSensitiveKeys(t, func(t *testing.T, key string) {
+		a := newCollatedApp(t, key)
+		a.sql("INSERT INTO pages VALUES ('ann', 'Ab'), ('bob', 'AB')")
+		a.addEdit("ab", 1, "text")
+		report := a.doctor()
+		wantInText(t, report, "the edits of 'ab'", "several rows match", "REFERENCE_COLLATION")
+		if strings.Contains(report, "UPDATE") {
+			t.Errorf("doctor gives the edits to one of the rows:\n%s", report)
+		}
+	})
+}
+
 func TestDoctorKeepsAReferenceFromMatchingAnotherSpelling(t *testing.T) {
 	onCaseSensitiveKeys(t, func(t *testing.T, key string) {
 		a := newCollatedApp(t, key)
@@ -131,7 +144,7 @@ func TestDoctorFindsReferencesThatMatchAnotherSpelling(t *testing.T) {
 		{"id int PRIMARY KEY, slug text UNIQUE", single + " (SLUG)", "", `("slug" COLLATE NOCASE)`},
 	} {
 		path, _ := sqliteFile(t, fmt.Sprintf("CREATE TABLE pages (owner text, %s); CREATE TABLE members (id INTEGER PRIMARY KEY, %s); %s", c.key, c.reference, c.index))
-		report := mustRun(t, "doctor", "-c", writeConfig(t, "database: sqlite:"+path+"\nentities: [{name: page, from: pages}]"))
+		report := mustRun(t, "doctor", "-c", writeConfig(t, "database: sqlite:"+path+"\nentities: [{name: page, from: Pages}]"))
 		if strings.Contains(report, "REFERENCE_COLLATION") != (c.want != "") || !strings.Contains(report, c.want) {
 			t.Errorf("%+v:\n%s", c, report)
 		}

@@ -111,7 +111,12 @@ func (l *layout) selectKeys(after row.Row) feed.Select {
 		s.values(after...)
 		s.text(")")
 	}
-	s.text(" ORDER BY ", list, " LIMIT 1000")
+	s.text(" ORDER BY ")
+	for i := range names { // PostgreSQL gives both forms of a column one name, so this uses positions.
+		s.separate(i, ", ")
+		s.text(strconv.Itoa(i + 1))
+	}
+	s.text(" LIMIT 1000")
 	return feed.Select{Table: keys, SQL: s.sql.String(), Args: s.args}
 }
 

@@ -29,20 +29,18 @@ func (x *examination) referenceCollations(ctx context.Context) {
 		x.failDatabase(err)
 		return
 	}
-	isEntity, isUpdates := map[row.Name]bool{}, map[row.Name]bool{}
+	ofEntities := map[string]bool{}
 	for _, e := range x.cfg.Entities {
-		isEntity[row.ParseName(row.SQLite, e.From)] = true
+		ofEntities[strings.ToLower(row.ParseName(row.SQLite, e.From).Table)] = true
 	}
-	for _, doc := range x.cfg.Documents {
-		isUpdates[row.ParseName(row.SQLite, doc.Updates)] = true
-	}
+	hasEntity := func(t *survey.Table) bool { return ofEntities[strings.ToLower(t.Table)] }
 	for _, from := range tables.Tables {
-		if from.Def == nil || isUpdates[from.Name] { // Documents compare their references exactly.
+		if from.Def == nil {
 			continue
 		}
 		for _, key := range from.ForeignKeys {
 			to := tables.Find(key.Name)
-			if to == nil || to.Def == nil || !isEntity[from.Name] && !isEntity[to.Name] {
+			if to == nil || to.Def == nil || !hasEntity(from) && !hasEntity(to) {
 				continue
 			}
 			if err := x.referenceCollation(ctx, from.Def, to.Def, key); err != nil {
@@ -95,7 +93,7 @@ func (x *examination) referenceCollation(ctx context.Context, from, to *row.Tabl
 	subject := fmt.Sprintf("%s (%s)", from.Table, strings.Join(key.Columns, ", "))
 	index := strings.ToLower(strings.Join(slices.Concat([]string{to.Table}, key.Targets, loose, []string{"key"}), "_"))
 	x.warn("REFERENCE_COLLATION", subject,
-		fmt.Sprintf("%s can match several rows of %s under %s, so rules and includes give its rows to whoever has the key in another spelling",
+		fmt.Sprintf("%s can match several rows of %s under %s, so rules, includes and triggers can mix up keys that differ only in spelling, and the data of their users",
 			subject, to.Table, loose[0]),
 		fmt.Sprintf("CREATE UNIQUE INDEX IF NOT EXISTS %s ON %s (%s);", sqltext.Quote(index), sqltext.Quote(to.Table), strings.Join(indexed, ", ")))
 	return nil

@@ -26,22 +26,20 @@ func (x *examination) documentRows(ctx context.Context) {
 	}
 }
 
-// maxRespellings bounds the rows whose misspelled edits one run reports for a declaration.
-const maxRespellings = 100
-
-// misspelledEdits finds the edits that match a row only under their own column's collation.
+// misspelledEdits reports the edits that match a row only under their own column's collation.
 func (x *examination) misspelledEdits(ctx context.Context, subject declaration, t documents.Tables) {
-	if x.db.Engine() != row.SQLite || !t.HasLooseReference() {
-		return
-	}
-	updates, err := selectTexts(ctx, x.db, t.RespellingSQL(maxRespellings))
+	found, err := documents.FindMisspelled(ctx, x.db, t)
 	if err != nil {
 		x.failDatabase(err)
 	}
-	for _, update := range updates {
+	for _, m := range found {
+		fix := "unless they are those of a deleted row, run " + m.Update
+		if m.Update == "" {
+			fix = "several rows match; unless the edits are those of a deleted row, give them the key of their own"
+		}
 		x.warn("DOCUMENT_KEY_SPELLING", subject.name,
-			fmt.Sprintf("%s: a document lacks edits that have its key in another spelling; they may be its own, or those of a deleted row", subject),
-			"if they are its own, run "+update[0].Text())
+			fmt.Sprintf("%s: the edits of %s are in no document, because %s has that key only in another spelling", subject, m.Key, t.Entity.Name),
+			fix)
 	}
 }
 
