@@ -27,7 +27,7 @@ const maxMisspelled = 100
 // edits behind as deleting 'a' while another user has 'A'.
 type Misspelled struct {
 	Key string // as SQL literals
-	// Update is the statement that gives the edits to the matching row. It is empty if several match.
+	// Update is the SQL that gives the edits to the matching row. It is empty if several match.
 	Update string
 }
 

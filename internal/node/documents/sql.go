@@ -104,19 +104,15 @@ func (l *layout) selectKeys(after row.Row) feed.Select {
 		}
 	}
 	list := strings.Join(names, ", ")
-	s := l.statement("SELECT DISTINCT ", list, " FROM ", sqltext.QuoteTable(l.Updates.Name))
+	s := l.statement("SELECT DISTINCT ", list, " FROM ", sqltext.QuoteTable(l.Updates.Name), " AS edit")
 	s.text(" WHERE ", strings.Join(names, " IS NOT NULL AND "), " IS NOT NULL")
 	if after != nil {
 		s.text(" AND (", list, ") > (")
 		s.values(after...)
 		s.text(")")
 	}
-	s.text(" ORDER BY ")
-	for i := range names { // PostgreSQL gives both forms of a column one name, so this uses positions.
-		s.separate(i, ", ")
-		s.text(strconv.Itoa(i + 1))
-	}
-	s.text(" LIMIT 1000")
+	// The alias is needed because PostgreSQL gives both forms of a column one name in the result.
+	s.text(" ORDER BY edit.", strings.Join(names, ", edit."), " LIMIT 1000")
 	return feed.Select{Table: keys, SQL: s.sql.String(), Args: s.args}
 }
 

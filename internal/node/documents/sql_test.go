@@ -2,6 +2,8 @@ package documents_test
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/node/documents"
@@ -51,6 +53,12 @@ func TestPagesOfKeysHaveEachSpellingOnce(t *testing.T) {
 		}
 		if len(distinct) != 1200 {
 			t.Errorf("got %d different keys, want 1200", len(distinct))
+		}
+		if database.Kind == app.SQLite {
+			plan := fmt.Sprint(database.Rows("EXPLAIN QUERY PLAN " + documents.SelectKeys(tables, nil).SQL))
+			if !strings.Contains(plan, "LAST TERM OF ORDER BY") {
+				t.Errorf("each page sorts all edits: %s", plan)
+			}
 		}
 	})
 }

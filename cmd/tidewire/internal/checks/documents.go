@@ -125,8 +125,8 @@ func (x *examination) documentCascade(ctx context.Context, db feed.Database, sub
 	isLoose, err := holds(ctx, db, named+" AND tbl_name = ?2 COLLATE NOCASE AND sql NOT LIKE '%COLLATE%BINARY%'", name, t.Entity.Table)
 	if isLoose {
 		x.warn("DOCUMENT_WITHOUT_CASCADE", subject.name,
-			fmt.Sprintf("%s: the trigger %s lacks COLLATE BINARY, so it can delete the document of a row whose key differs only in spelling; keep any statements that you have added to it", subject, name),
-			fmt.Sprintf("DROP TRIGGER %s; %s", sqltext.Quote(name), create))
+			fmt.Sprintf("%s: the trigger %s lacks COLLATE BINARY, so it can delete the document of a row whose key differs only in spelling", subject, name),
+			fmt.Sprintf("once this release has recorded the rows of older data (docs/upgrading.md), run this with any additions of your own: DROP TRIGGER %s; %s", sqltext.Quote(name), create))
 	}
 	return err
 }
