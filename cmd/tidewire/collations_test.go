@@ -150,3 +150,14 @@ func TestDoctorFindsReferencesThatMatchAnotherSpelling(t *testing.T) {
 		}
 	}
 }
+
+func TestPrintedTableRefersToACaseSensitiveKey(t *testing.T) {
+	onCaseSensitiveKeys(t, func(t *testing.T, key string) {
+		path, sql := sqliteFile(t, "CREATE TABLE pages ("+key+")")
+		config := writeConfig(t, documentConfig("sqlite:"+path, "'page.{id}'"))
+		report, _, _ := tw(t, nil, "doctor", "-c", config)
+		sql(regexp.MustCompile(`(?s)CREATE TABLE.*END;`).FindString(report))
+		sql("INSERT INTO pages VALUES ('a'); INSERT INTO edits (page_id, data) VALUES ('a', x'0000'); DELETE FROM pages")
+		wantInText(t, mustRun(t, "doctor", "-c", config), `ok    documents[0]`)
+	})
+}

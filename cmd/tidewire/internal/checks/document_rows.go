@@ -28,9 +28,17 @@ func (x *examination) documentRows(ctx context.Context) {
 
 // misspelledEdits reports the edits that match a row only under their own column's collation.
 func (x *examination) misspelledEdits(ctx context.Context, subject declaration, t documents.Tables) {
+	if deadline, isLimited := ctx.Deadline(); isLimited {
+		// A large table must leave time for the other checks.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/3)
+		defer cancel()
+	}
 	found, err := documents.FindMisspelled(ctx, x.db, t)
 	if err != nil {
-		x.failDatabase(err)
+		x.warn("DOCUMENT_KEY_SPELLING", subject.name,
+			fmt.Sprintf("%s: %s could not be searched for keys in another spelling: %v", subject, t.Updates.Name, err),
+			server.TimeLimitFix)
 	}
 	for _, m := range found {
 		fix := "unless they are those of a deleted row, run " + m.Update

@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/live/feed"
@@ -78,9 +79,13 @@ func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase 
 	if o.Notifies() {
 		lines = append(lines, "  actor text,", "  notified boolean NOT NULL DEFAULT false,")
 	}
+	// SQLite accepts a key that overrides a collation only if the reference omits its columns.
+	if !exactkey.Of(entity).Any() {
+		target += " (" + quoteAll(targets) + ")"
+	}
 	lines = append(lines,
 		"  data "+binary+" NOT NULL,",
-		fmt.Sprintf("  FOREIGN KEY (%s) REFERENCES %s (%s) ON DELETE CASCADE);", quoteAll(columns), target, quoteAll(targets)),
+		fmt.Sprintf("  FOREIGN KEY (%s) REFERENCES %s ON DELETE CASCADE);", quoteAll(columns), target),
 		indexDDL(name, entity.Engine, slices.Concat(columns, mapped)))
 	if o.Notifies() {
 		lines = append(lines, documents.QueueIndexDDL(name, entity.Engine, slices.Concat(columns, mapped)))
