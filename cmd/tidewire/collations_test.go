@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // onCaseSensitiveKeys runs a test with each way to declare such a key on SQLite.
@@ -95,6 +97,22 @@ func TestDoctorMigratesEditsOfAnotherSpelling(t *testing.T) {
 	})
 }
 
+func TestDoctorMigratesEditsOfAnotherSpellingUnderAnUncheckedKey(t *testing.T) {
+	t.Parallel()
+	db := newAppDB(t, testenv.Postgres(t), "CREATE TABLE pages (id text PRIMARY KEY); INSERT INTO pages VALUES ('A'), ('b'), ('B')")
+	db.super("CREATE EXTENSION citext")
+	db.sql(`CREATE TABLE edits (id serial PRIMARY KEY, page citext NOT NULL, data bytea);
+		INSERT INTO edits (page, data) VALUES ('a', '\x0000'), ('b', '\x0000'), ('B', '\x0000');
+		ALTER TABLE edits ADD CONSTRAINT of_page FOREIGN KEY (page) REFERENCES pages ON DELETE CASCADE NOT VALID`)
+	report, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, documentConfig(db.url, "'page.{id}'")))
+	updates := regexp.MustCompile(`UPDATE "public".*;`).FindAllString(report, -1)
+	if len(updates) != 1 {
+		t.Fatalf("got %d corrections, want 1:\n%s", len(updates), report)
+	}
+	db.sql(updates[0])
+	db.sql("ALTER TABLE edits VALIDATE CONSTRAINT of_page")
+}
+
 func TestDoctorDoesNotChooseBetweenRowsOfAnotherSpelling(t *testing.T) {
 	onCaseSensitiveKeys(t, func(t *testing.T, key string) {
 		a := newCollatedApp(t, key)
@@ -117,8 +135,14 @@ func TestDoctorKeepsAReferenceFromMatchingAnotherSpelling(t *testing.T) {
 		a.yaml += "auth: {jwt: {secret: " + jwtSecret + "}}\nqueries: [{name: notes, entity: note, guard: authenticated}]\n"
 		s := reloadable{running: serve(t, a.yaml, nil)}
 		s.awaitResponse("/v1/findings", "REFERENCE_COLLATION")
-		a.applyFix("REFERENCE_COLLATION", `CREATE UNIQUE INDEX.*;`)
-		a.sql("INSERT OR IGNORE INTO pages VALUES ('eve', 'A')")
+		wantInText(t, a.doctor(), "give notes.page the collation of the key")
+		a.sql(`UPDATE notes SET page = 'a' WHERE id = 2;
+			CREATE TABLE rebuilt (id INTEGER PRIMARY KEY, page text REFERENCES pages, body text);
+			INSERT INTO rebuilt SELECT * FROM notes; DROP TABLE notes; ALTER TABLE rebuilt RENAME TO notes`)
+		if report := a.doctor(); strings.Contains(report, "notes.page the") || strings.Contains(report, "UNIQUE INDEX") {
+			t.Errorf("the finding remains, or advises an index that lets one spelling replace another:\n%s", report)
+		}
+		a.sql("INSERT OR REPLACE INTO pages VALUES ('eve', 'A')")
 		for user, want := range map[string]int{"ann": 2, "eve": 0} {
 			notes := mustRun(t, "query", "notes", "--once", "--url", s.url, "--token", token(t, user, nil))
 			if strings.Count(notes, "body") != want {
@@ -137,11 +161,11 @@ func TestDoctorFindsReferencesThatMatchAnotherSpelling(t *testing.T) {
 		{"id int PRIMARY KEY", single, "", ""},
 		{"id INTEGER PRIMARY KEY", single, "", ""},
 		{"org int, id text COLLATE RTRIM, PRIMARY KEY (org, id)", composite, "", ""},
-		{"org int, id text, PRIMARY KEY (org, id)", composite, "", `("org", "id" COLLATE RTRIM)`},
-		{"id text PRIMARY KEY", single, "CREATE INDEX i ON pages (id COLLATE NOCASE)", `("id" COLLATE NOCASE)`},
-		{"id text PRIMARY KEY", single, "CREATE UNIQUE INDEX i ON pages (id COLLATE NOCASE) WHERE owner IS NULL", `("id" COLLATE NOCASE)`},
-		{"id text PRIMARY KEY, UNIQUE (owner, id COLLATE NOCASE)", single, "", `("id" COLLATE NOCASE)`},
-		{"id int PRIMARY KEY, slug text UNIQUE", single + " (SLUG)", "", `("slug" COLLATE NOCASE)`},
+		{"org int, id text, PRIMARY KEY (org, id)", composite, "", "pages under RTRIM"},
+		{"id text PRIMARY KEY", single, "CREATE INDEX i ON pages (id COLLATE NOCASE)", "pages under NOCASE"},
+		{"id text PRIMARY KEY", single, "CREATE UNIQUE INDEX i ON pages (id COLLATE NOCASE) WHERE owner IS NULL", "pages under NOCASE"},
+		{"id text PRIMARY KEY, UNIQUE (owner, id COLLATE NOCASE)", single, "", "pages under NOCASE"},
+		{"id int PRIMARY KEY, slug text UNIQUE", single + " (SLUG)", "", "pages under NOCASE"},
 	} {
 		path, _ := sqliteFile(t, fmt.Sprintf("CREATE TABLE pages (owner text, %s); CREATE TABLE members (id INTEGER PRIMARY KEY, %s); %s", c.key, c.reference, c.index))
 		report := mustRun(t, "doctor", "-c", writeConfig(t, "database: sqlite:"+path+"\nentities: [{name: page, from: Pages}]"))

@@ -1,7 +1,6 @@
 package documents
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -22,7 +21,11 @@ func (c keyColumn) exact() string { return sqltext.Quote(c.name) + c.inBytes }
 // operands returns the column under its own collation, which its index has, and then in bytes if
 // that differs.
 func (c keyColumn) operands() []string {
-	return slices.Compact([]string{sqltext.Quote(c.name), c.exact()})
+	quoted := sqltext.Quote(c.name)
+	if c.inBytes == "" {
+		return []string{quoted}
+	}
+	return []string{quoted, quoted + c.inBytes}
 }
 
 // entityColumns returns those of [Tables.EntityKey].

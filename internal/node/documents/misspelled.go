@@ -31,44 +31,91 @@ type Misspelled struct {
 	Update string
 }
 
-// FindMisspelled searches a table of updates. Only SQLite can store edits without a row.
+// FindMisspelled searches a table of updates that has a loose reference.
 func FindMisspelled(ctx context.Context, db feed.Database, t Tables) (found []Misspelled, _ error) {
-	if db.Engine() != row.SQLite || !t.HasLooseReference() {
-		return nil, nil
-	}
-	updates, entity := sqltext.Quote(t.Updates.Table), sqltext.Quote(t.Entity.Table)
-	var references, keys, exactKeys []string
-	for i, key := range t.entityColumns() {
-		references = append(references, updates+"."+sqltext.Quote(t.Reference[i]))
-		keys = append(keys, entity+"."+sqltext.Quote(key.name))
-		exactKeys = append(exactKeys, entity+"."+key.exact())
-	}
-	// SQLite compares two columns under the collation of the left one.
-	matches := rowValue(references) + " = " + rowValue(keys)
-	hasNoRow := fmt.Sprintf("NOT EXISTS (SELECT 1 FROM %s WHERE %s = %s)", entity, rowValue(exactKeys), rowValue(references))
 	l := &layout{Tables: t}
-	s := l.statement(fmt.Sprintf("SELECT %s, min(%s), max(%[2]s) FROM %s, %s WHERE %s AND %s GROUP BY 1 LIMIT %d",
-		asLiterals(references), asLiterals(keys), entity, updates, matches, hasNoRow, maxMisspelled))
 	text := l.computed("key", row.Text)
+	search := l.selection(l.statement(t.misspelledSQL()), text, text, text)
 	var rows []row.Row
 	err := db.Read(ctx, func(snapshot feed.Snapshot) (err error) {
-		rows, err = snapshot.Select(ctx, l.selection(s, text, text, text))
+		rows, err = snapshot.Select(ctx, search)
 		return err
 	})
 	for _, r := range rows {
 		m := Misspelled{Key: r[0].Text()}
-		if first, last := r[1].Text(), r[2].Text(); first == last {
-			m.Update = fmt.Sprintf("UPDATE %s SET (%s) = (%s) WHERE (%[2]s, %[4]s) = (%[5]s, %[5]s) AND %s;",
-				updates, quotedList(t.Reference), first, exactList(t.referenceColumns()), m.Key, hasNoRow)
+		if firstMatch, lastMatch := r[1].Text(), r[2].Text(); firstMatch == lastMatch {
+			m.Update = t.respellSQL(m.Key, firstMatch)
 		}
 		found = append(found, m)
 	}
 	return found, err
 }
 
-func rowValue(columns []string) string { return "(" + strings.Join(columns, ", ") + ")" }
+// misspelledSQL selects each misspelled key with the first and the last key that match it.
+func (t Tables) misspelledSQL() string {
+	var references, keys, matches []string
+	for i, column := range t.entityColumns() {
+		reference, key := qualified(t.Updates, t.Reference[i]), qualified(t.Entity, column.name)
+		references = append(references, reference)
+		keys = append(keys, key)
+		// SQLite compares two columns under the collation of the left one.
+		matches = append(matches, reference+" = "+key+t.castTo(t.Reference[i]))
+	}
+	match := t.asLiterals(keys)
+	selected := fmt.Sprintf("%s, min(%s), max(%s)", t.asLiterals(references), match, match)
+	tables := sqltext.QuoteTable(t.Entity.Name) + ", " + sqltext.QuoteTable(t.Updates.Name)
+	return fmt.Sprintf("SELECT %s FROM %s WHERE %s AND %s GROUP BY 1 LIMIT %d",
+		selected, tables, strings.Join(matches, " AND "), t.lacksRow(), maxMisspelled)
+}
+
+// castTo returns the cast without which PostgreSQL would compare a citext column as text.
+func (t Tables) castTo(reference string) string {
+	i := t.Updates.Column(reference)
+	if t.Updates.Engine != row.PostgreSQL || i < 0 || t.Updates.Columns[i].Type.Kind != row.Opaque {
+		return ""
+	}
+	return "::" + t.Updates.Columns[i].Type.Name
+}
+
+// respellSQL gives edits another key, unless a row has got theirs meanwhile.
+func (t Tables) respellSQL(from, to string) string {
+	columns := quotedList(t.Reference)
+	// The first comparison can use the index, and the second is exact.
+	hasKey := fmt.Sprintf("(%s) = (%s) AND (%s) = (%s)", columns, from, exactList(t.referenceColumns()), from)
+	assignment := fmt.Sprintf("(%s) = (%s)", columns, to)
+	if len(t.Reference) == 1 {
+		assignment = columns + " = " + to
+	}
+	return fmt.Sprintf("UPDATE %s SET %s WHERE %s AND %s;", sqltext.QuoteTable(t.Updates.Name), assignment, hasKey, t.lacksRow())
+}
+
+// lacksRow returns the condition that no row has exactly the key of an edit.
+func (t Tables) lacksRow() string {
+	var same []string
+	references := t.referenceColumns()
+	for i, key := range t.entityColumns() {
+		reference := qualified(t.Updates, references[i].name)
+		if t.Updates.Engine == row.PostgreSQL {
+			reference += references[i].inBytes
+		}
+		same = append(same, qualified(t.Entity, key.name)+key.inBytes+" = "+reference)
+	}
+	return fmt.Sprintf("NOT EXISTS (SELECT 1 FROM %s WHERE %s)", sqltext.QuoteTable(t.Entity.Name), strings.Join(same, " AND "))
+}
+
+func qualified(table *row.Table, column string) string {
+	return sqltext.Quote(table.Table) + "." + sqltext.Quote(column)
+}
 
 // asLiterals returns the expression that lists the values of some columns as SQL literals.
-func asLiterals(columns []string) string {
-	return "quote(" + strings.Join(columns, ") || ', ' || quote(") + ")"
+func (t Tables) asLiterals(columns []string) string {
+	format := "quote(%s)"
+	if t.Updates.Engine == row.PostgreSQL {
+		format = `quote_literal(%s::text) COLLATE "C"`
+	}
+	var literals []string
+	for _, column := range columns {
+		literals = append(literals, fmt.Sprintf(format, column))
+	}
+	return strings.Join(literals, " || ', ' || ")
 }

@@ -4,10 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -67,16 +65,15 @@ func surveyIfCollated(ctx context.Context, db feed.Database) (*survey.Database, 
 // referenceCollation warns of a foreign key whose columns can match several rows.
 func (x *examination) referenceCollation(ctx context.Context, from, to *row.Table, key survey.ForeignKey) error {
 	collations := map[string]string{}
-	var indexed, loose []string
+	var columns, loose []string
 	for i, target := range key.Targets {
 		collation := looseCollations[from.Columns[from.Column(key.Columns[i])].Type.Collation]
 		if to.Columns[to.Column(target)].Type.Affinity == row.AffinityInteger {
 			collation = ""
 		}
 		collations[target] = collation
-		indexed = append(indexed, sqltext.Quote(target))
 		if collation != "" {
-			indexed[i] += " COLLATE " + collation
+			columns = append(columns, from.Table+"."+key.Columns[i])
 			loose = append(loose, collation)
 		}
 	}
@@ -91,10 +88,11 @@ func (x *examination) referenceCollation(ctx context.Context, from, to *row.Tabl
 		return err
 	}
 	subject := fmt.Sprintf("%s (%s)", from.Table, strings.Join(key.Columns, ", "))
-	index := strings.ToLower(strings.Join(slices.Concat([]string{to.Table}, key.Targets, loose, []string{"key"}), "_"))
+	// A unique index under that collation would end the finding too, but it is no safe advice: an
+	// INSERT OR REPLACE of one spelling would then delete the row with the other.
 	x.warn("REFERENCE_COLLATION", subject,
 		fmt.Sprintf("%s can match several rows of %s under %s, so rules, includes and triggers can mix up keys that differ only in spelling, and the data of their users",
 			subject, to.Table, loose[0]),
-		fmt.Sprintf("CREATE UNIQUE INDEX IF NOT EXISTS %s ON %s (%s);", sqltext.Quote(index), sqltext.Quote(to.Table), strings.Join(indexed, ", ")))
+		fmt.Sprintf(`give %s the collation of the key, as "References that ignore case" in docs/operations/sqlite.md describes`, strings.Join(columns, " and ")))
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -34,6 +35,9 @@ func (x *examination) misspelledEdits(ctx context.Context, subject declaration, 
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/3)
 		defer cancel()
 	}
+	if !t.HasLooseReference() || hasValidForeignKeys(ctx, x.db, t.Updates.Name) {
+		return
+	}
 	found, err := documents.FindMisspelled(ctx, x.db, t)
 	if err != nil {
 		x.warn("DOCUMENT_KEY_SPELLING", subject.name,
@@ -49,6 +53,16 @@ func (x *examination) misspelledEdits(ctx context.Context, subject declaration, 
 			fmt.Sprintf("%s: the edits of %s are in no document, because %s has that key only in another spelling", subject, m.Key, t.Entity.Name),
 			fix)
 	}
+}
+
+// hasValidForeignKeys reports whether PostgreSQL is known to have checked all rows of a table.
+func hasValidForeignKeys(ctx context.Context, db feed.Database, table row.Name) bool {
+	if db.Engine() != row.PostgreSQL {
+		return false
+	}
+	const unchecked = "SELECT '' FROM pg_constraint WHERE conrelid = $1::regclass AND contype = 'f' AND NOT convalidated"
+	found, err := holds(ctx, db, unchecked, sqltext.QuoteTable(table))
+	return !found && err == nil
 }
 
 // unreadableRows finds the rows that an import has left in another format.

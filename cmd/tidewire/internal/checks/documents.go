@@ -131,7 +131,7 @@ func (x *examination) documentCascade(ctx context.Context, db feed.Database, sub
 	if isLoose {
 		x.warn("DOCUMENT_WITHOUT_CASCADE", subject.name,
 			fmt.Sprintf("%s: the trigger %s lacks COLLATE BINARY, so it can delete the document of a row whose key differs only in spelling", subject, name),
-			fmt.Sprintf("once this release has recorded the rows of older data (docs/upgrading.md), run this with any additions of your own: DROP TRIGGER %s; %s", sqltext.Quote(name), create))
+			fmt.Sprintf("once no earlier release is running, run this with any additions of your own: DROP TRIGGER %s; %s", sqltext.Quote(name), create))
 	}
 	return err
 }
