@@ -79,14 +79,14 @@ func (c *conn) altered() (reasons map[int64]string, stray []string, log bool, er
 		}
 		for trigger, sql := range s.triggers(def) {
 			if have[trigger].sql != sql {
-				reasons[def] = name + " was altered"
+				reasons[def] = name + sqlitelog.WasAltered
 			}
 			for other, t := range have {
 				// SQLite fires the newest trigger first. The feed's trigger must be the newest: if
 				// a trigger of the program changes the new row, the log must have this change
 				// behind the row.
 				if t.table == name && !ours(other) && t.after && t.age > have[trigger].age && reasons[def] == "" {
-					reasons[def] = name + " has a new trigger"
+					reasons[def] = name + sqlitelog.HasNewTrigger
 				}
 			}
 			known[trigger] = true
@@ -153,7 +153,7 @@ func (d *Database) mend(ctx context.Context, name string, locked func(time.Durat
 }
 
 func (c *conn) mend() (cut bool, err error) {
-	_, complete, err := c.installed()
+	former, complete, err := c.installed()
 	if err != nil {
 		return false, err
 	}
@@ -194,6 +194,9 @@ func (c *conn) mend() (cut bool, err error) {
 		}
 		cut = true
 		err := c.followNew(defs[def])
+		if err == nil {
+			err = c.keepLayout(def, defs[def], former)
+		}
 		if err != nil && !errors.Is(err, feed.ErrNoTable) && !errors.Is(err, feed.ErrTableUnfit) {
 			return false, err
 		}

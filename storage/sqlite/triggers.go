@@ -22,7 +22,7 @@ const (
 
 	feedSchema = `
 -- One entry for each change, in the order of the changes. id begins with the time in microseconds at which the log was made, so that positions of an older log are
--- below. op: 0 a cut (nothing can be said of what was before; v0 is the reason), 1 insert (v0… is the row), 2 update (v0… is the old row, then the new one), 3 delete,
+-- below. op: 0 a cut (the feed begins again; v0 is the reason, v1 may be a layout), 1 insert (v0… is the row), 2 update (v0… is the old row, then the new one), 3 delete,
 -- 4 replaced by the insert or update that follows (v0… is the row).
 CREATE TABLE IF NOT EXISTS main._tidewire_changes (id INTEGER PRIMARY KEY, def INTEGER, op INTEGER, v0);
 
@@ -60,7 +60,7 @@ const (
 // SQLite refuses to drop a column that a trigger names. Each cell is therefore a subquery (SELECT
 // OLD.x) within a query over a source named OLD, whose columns are all NULL. When the table no
 // longer has the column x, the name refers to that source. The triggers are made anew as soon as
-// the feed sees the change, and entries that were logged in between are not used.
+// the feed sees the change, and entries that were logged in between are not delivered.
 func (s *shape) triggers(def int64) map[string]string {
 	b := triggerBuilder{s, def, sqltext.Quote(s.table.Table)}
 	out := map[string]string{}

@@ -1,8 +1,8 @@
 // Package sqlitelog searches the change log of an SQLite database for deletions.
 //
 // Triggers write that log also while no node runs, so it has changes that no feed has delivered.
-// Package storage/sqlite describes its tables. Entries from before a table's last migration cannot
-// be read, and neither can those that have been pruned.
+// Package storage/sqlite describes its tables. Entries from before a table's migration can be read
+// only if their [Layout] is known.
 package sqlitelog
 
 import (
@@ -46,16 +46,14 @@ func idOf(p feed.Position) int64 {
 	return id
 }
 
-// entriesOfTable selects, as c, the entries of the table that the first argument names.
-const entriesOfTable = `FROM main._tidewire_changes c WHERE c.def = (SELECT def FROM main._tidewire_tables WHERE name = ?1)`
-
 // freesKey returns the condition that the entry c leaves its key without a row. Beside a DELETE,
 // that is an update of the key, or an OR REPLACE by a row with another key.
-func freesKey(t *row.Table) string {
+func (h history) freesKey() string {
 	var keptByUpdate, keptByInsert []string
-	for _, k := range t.Key {
-		keptByUpdate = append(keptByUpdate, fmt.Sprintf("c.v%d IS c.v%d", k, len(t.Columns)+k))
-		keptByInsert = append(keptByInsert, fmt.Sprintf("cause.v%d IS c.v%d", k, k))
+	for _, k := range h.Key {
+		old := h.cell("c", firstRow, k)
+		keptByUpdate = append(keptByUpdate, old+" IS "+h.cell("c", secondRow, k))
+		keptByInsert = append(keptByInsert, old+" IS "+h.cell("cause", firstRow, k))
 	}
 	isUpsert := fmt.Sprintf(
 		"SELECT cause.op = %d AND %s FROM main._tidewire_changes cause WHERE cause.id > c.id AND cause.op <> %d ORDER BY cause.id LIMIT 1",
@@ -65,19 +63,44 @@ func freesKey(t *row.Table) string {
 }
 
 // hasRow returns the condition that the table now has a row with the key of the entry c.
-func hasRow(t *row.Table) string {
+func (h history) hasRow() string {
 	var sameKey []string
-	for _, k := range t.Key {
-		sameKey = append(sameKey, fmt.Sprintf("present.%s = c.v%d", sqltext.Quote(t.Columns[k].Name), k))
+	for _, k := range h.Key {
+		sameKey = append(sameKey, fmt.Sprintf("present.%s = %s", sqltext.Quote(h.Columns[k].Name), h.cell("c", firstRow, k)))
 	}
-	return fmt.Sprintf("EXISTS (SELECT 1 FROM %s present WHERE %s)", sqltext.QuoteTable(t.Name), strings.Join(sameKey, " AND "))
+	return fmt.Sprintf("EXISTS (SELECT 1 FROM %s present WHERE %s)", sqltext.QuoteTable(h.Name), strings.Join(sameKey, " AND "))
 }
 
-var integer = row.Column{Name: "number", Type: row.Type{Kind: row.Int, Engine: row.SQLite}}
+// hasKey returns the condition that a row of the entry c has the key of [keyArgs].
+func (h history) hasKey(whichRow int) string {
+	var same []string
+	for i, k := range h.Key {
+		same = append(same, fmt.Sprintf("%s = ?%d", h.cell("c", whichRow, k), i+3))
+	}
+	return "(" + strings.Join(same, " AND ") + ")"
+}
+
+// keyArgs returns the arguments of a statement about one key in the entries behind another.
+func keyArgs(t *row.Table, after int64, key []row.Value) []any {
+	args := []any{t.Table, after}
+	for _, value := range key {
+		args = append(args, query.Arg(row.SQLite, value))
+	}
+	return args
+}
+
+var (
+	integer = row.Column{Name: "number", Type: row.Type{Kind: row.Int, Engine: row.SQLite}}
+	text    = row.Column{Name: "text", Type: row.Type{Kind: row.Text, Engine: row.SQLite}}
+)
+
+func selectColumn(ctx context.Context, s feed.Snapshot, column row.Column, sql string, args ...any) ([]row.Row, error) {
+	return s.Select(ctx, feed.Select{Table: &row.Table{Engine: row.SQLite, Columns: []row.Column{column}}, SQL: sql, Args: args})
+}
 
 // number runs a statement that returns one integer. It returns zero for NULL.
 func number(ctx context.Context, s feed.Snapshot, sql string, args ...any) (int64, error) {
-	rows, err := s.Select(ctx, feed.Select{Table: &row.Table{Engine: row.SQLite, Columns: []row.Column{integer}}, SQL: sql, Args: args})
+	rows, err := selectColumn(ctx, s, integer, sql, args...)
 	if err != nil {
 		return 0, err
 	}
@@ -88,32 +111,36 @@ func number(ctx context.Context, s feed.Snapshot, sql string, args ...any) (int6
 type Entry struct {
 	Position feed.Position
 	Op       feed.Op
-	Row      row.Row
+	Row      row.Row // A column that was added later is absent.
 	// IsMinor marks a deletion that many others have followed, and whose key has no row now.
 	IsMinor bool
 }
 
 // Reuses visits, in their order, the deletions from a table between two positions, and the inserts
-// that take the keys of those that are not minor.
-func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed.Position, visit func(Entry) error) error {
-	const inRange = entriesOfTable + " AND c.id >= ?2 AND c.id <= ?3"
-	recentSQL := fmt.Sprintf("SELECT min(id) FROM (SELECT c.id %s AND %s ORDER BY c.id DESC LIMIT %d)", inRange, freesKey(t), recentDeletions)
+// that take the keys of those that are not minor. It skips entries that lack a needed column.
+func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, needed []string, after, upTo feed.Position, visit func(Entry) error) error {
+	h, err := historyOf(ctx, s, t, idOf(after), needed...)
+	if err != nil {
+		return err
+	}
+	inRange := h.entries() + " AND c.id >= ?2 AND c.id <= ?3"
+	recentSQL := fmt.Sprintf("SELECT min(id) FROM (SELECT c.id %s AND %s ORDER BY c.id DESC LIMIT %d)", inRange, h.freesKey(), recentDeletions)
 	recent, err := number(ctx, s, recentSQL, t.Table, idOf(after)+1, idOf(upTo))
 	if err != nil || recent == 0 {
 		return err
 	}
-	next, err := number(ctx, s, fmt.Sprintf("SELECT c.id %s AND %s ORDER BY c.id LIMIT 1", inRange, freesKey(t)), t.Table, idOf(after)+1, idOf(upTo))
+	next, err := number(ctx, s, fmt.Sprintf("SELECT c.id %s AND %s ORDER BY c.id LIMIT 1", inRange, h.freesKey()), t.Table, idOf(after)+1, idOf(upTo))
 	if err != nil {
 		return err
 	}
 	cells := make([]string, len(t.Columns))
 	for i := range cells {
-		cells[i] = "c.v" + strconv.Itoa(i)
+		cells[i] = h.cell("c", firstRow, i)
 	}
 	page := feed.Select{
-		Table: &row.Table{Engine: row.SQLite, Columns: slices.Concat([]row.Column{integer, integer, integer}, t.Columns)},
-		SQL: fmt.Sprintf("SELECT c.id, c.op, %s, %s %s AND (c.op = %d OR %s) ORDER BY c.id LIMIT %d",
-			hasRow(t), strings.Join(cells, ", "), inRange, OpInsert, freesKey(t), pageSize),
+		Table: &row.Table{Engine: row.SQLite, Columns: slices.Concat([]row.Column{integer, integer, integer, integer}, t.Columns)},
+		SQL: fmt.Sprintf("SELECT c.id, c.def, c.op, %s, %s %s AND (c.op = %d OR %s) ORDER BY c.id LIMIT %d",
+			h.hasRow(), strings.Join(cells, ", "), inRange, OpInsert, h.freesKey(), pageSize),
 	}
 	free := map[row.Value]bool{}
 	for {
@@ -123,7 +150,9 @@ func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed
 			return err
 		}
 		for _, entry := range entries {
-			id, op, isTaken, r := entry[0].Int(), entry[1].Int(), entry[2].Int() != 0, entry[3:]
+			id, def, op := entry[0].Int(), entry[1].Int(), entry[2].Int()
+			isTaken, r := entry[3].Int() != 0, entry[4:]
+			h.omitLaterColumns(def, r)
 			switch key := t.KeyOf(r); {
 			case op != OpInsert && id < recent && !isTaken:
 				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMinor: true})
@@ -144,13 +173,40 @@ func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, after, upTo feed
 
 // LastDeletion returns the number of the last entry behind a position that frees a key, or zero.
 func LastDeletion(ctx context.Context, s feed.Snapshot, t *row.Table, key []row.Value, after feed.Position) (int64, error) {
-	sql := fmt.Sprintf("SELECT max(c.id) %s AND c.id > ?2", entriesOfTable)
-	args := []any{t.Table, idOf(after)}
-	for i, value := range key {
-		args = append(args, query.Arg(row.SQLite, value))
-		sql += fmt.Sprintf(" AND c.v%d = ?%d", t.Key[i], len(args))
+	deletion, _, err := lastDeletion(ctx, s, t, key, idOf(after))
+	return deletion, err
+}
+
+// lastDeletion also returns the layouts that it had to search. Finding the earlier ones takes a
+// scan, which a recent deletion does not need.
+func lastDeletion(ctx context.Context, s feed.Snapshot, t *row.Table, key []row.Value, after int64) (int64, history, error) {
+	search := func(h history) (int64, error) {
+		sql := fmt.Sprintf("SELECT max(c.id) %s AND c.id > ?2 AND %s AND %s", h.entries(), h.hasKey(firstRow), h.freesKey())
+		return number(ctx, s, sql, keyArgs(t, after, key)...)
 	}
-	return number(ctx, s, sql+" AND "+freesKey(t), args...)
+	present := history{Table: t}
+	if deletion, err := search(present); deletion != 0 || err != nil {
+		return deletion, present, err
+	}
+	all, err := historyOf(ctx, s, t, after)
+	if err != nil || len(all.earlier) == 0 {
+		return 0, all, err
+	}
+	deletion, err := search(all)
+	return deletion, all, err
+}
+
+// missesDeletion reports whether more than one row has taken a key since its last logged deletion.
+// Until they are repaired, triggers do not see the rows that a new unique index replaces.
+func (h history) missesDeletion(ctx context.Context, s feed.Snapshot, key []row.Value, last int64) (bool, error) {
+	if len(h.earlier) == 0 {
+		return false, nil
+	}
+	gained := fmt.Sprintf("CASE c.op WHEN %d THEN %s WHEN %d THEN %s ELSE 0 END", OpInsert, h.hasKey(firstRow), OpUpdate, h.hasKey(secondRow))
+	lost := fmt.Sprintf("c.op <> %d AND %s", OpInsert, h.hasKey(firstRow))
+	sql := fmt.Sprintf("SELECT sum(%s) - sum(%s) %s AND c.id > ?2", gained, lost, h.entries())
+	rows, err := number(ctx, s, sql, keyArgs(h.Table, last, key)...)
+	return rows > 1, err
 }
 
 // Exchanges returns the values of some columns for which the log both adds a row to a table, and
@@ -159,17 +215,22 @@ func Exchanges(ctx context.Context, s feed.Snapshot, t *row.Table, columns, comp
 	if followed, err := number(ctx, s, "SELECT count(*) FROM main._tidewire_tables WHERE name = ?1", t.Table); followed == 0 {
 		return nil, err
 	}
+	read := slices.Concat(columns, compared)
+	h, err := historyOf(ctx, s, t, 0, namesOf(t, read)...)
+	if err != nil {
+		return nil, err
+	}
 	result := &row.Table{Engine: row.SQLite}
 	var cells, names []string
-	for i, column := range slices.Concat(columns, compared) {
-		cells = append(cells, fmt.Sprintf("c.v%d AS x%d", column, i))
+	for i, column := range read {
+		cells = append(cells, fmt.Sprintf("%s AS x%d", h.cell("c", firstRow, column), i))
 		names = append(names, "x"+strconv.Itoa(i))
 	}
 	for _, column := range columns {
 		result.Columns = append(result.Columns, t.Columns[column])
 	}
 	last := fmt.Sprintf(`SELECT %s, max(c.id * (c.op = %[2]d)) AS added, max(c.id * (c.op = %[3]d)) AS removed
-		%[4]s AND c.op IN (%[2]d, %[3]d) GROUP BY %[5]s`, strings.Join(cells, ", "), OpInsert, OpDelete, entriesOfTable, strings.Join(names, ", "))
+		%[4]s AND c.op IN (%[2]d, %[3]d) GROUP BY %[5]s`, strings.Join(cells, ", "), OpInsert, OpDelete, h.entries(), strings.Join(names, ", "))
 	sql := fmt.Sprintf("SELECT %[1]s FROM (%[2]s) GROUP BY %[1]s HAVING max(removed = 0) AND max(removed > added)",
 		strings.Join(names[:len(columns)], ", "), last)
 	return s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: []any{t.Table}})
@@ -218,21 +279,27 @@ type Children struct {
 // Age compares the children with the last deletion of their parent's key.
 func (c Children) Age(ctx context.Context, s feed.Snapshot) (Age, error) {
 	var isChild []string
-	var key []any
-	for i, value := range c.Key {
-		for _, operand := range c.Operands[i] {
+	for i, operands := range c.Operands {
+		for _, operand := range operands {
 			isChild = append(isChild, fmt.Sprintf("%s = ?%d", operand, i+3))
 		}
-		key = append(key, query.Arg(row.SQLite, value))
 	}
-	deletion, err := LastDeletion(ctx, s, c.Parent, c.Key, "")
+	deletion, parent, err := lastDeletion(ctx, s, c.Parent, c.Key, 0)
 	if err != nil || deletion == 0 {
 		return Unknown, err
 	}
+	if isMissed, err := parent.missesDeletion(ctx, s, c.Key, deletion); isMissed || err != nil {
+		return Unknown, err
+	}
+	h, err := historyOf(ctx, s, c.Table, deletion)
+	if err != nil {
+		return Unknown, err
+	}
 	id := c.Table.Key[0]
-	olderSQL := fmt.Sprintf("SELECT count(*) FROM %s WHERE %s AND %s NOT IN (SELECT c.v%d %s AND c.id > ?2 AND c.op = %d)",
-		sqltext.QuoteTable(c.Table.Name), strings.Join(isChild, " AND "), sqltext.Quote(c.Table.Columns[id].Name), id, entriesOfTable, OpInsert)
-	older, err := number(ctx, s, olderSQL, append([]any{c.Table.Table, deletion}, key...)...)
+	insertedSince := fmt.Sprintf("SELECT %s %s AND c.id > ?2 AND c.op = %d", h.cell("c", firstRow, id), h.entries(), OpInsert)
+	olderSQL := fmt.Sprintf("SELECT count(*) FROM %s WHERE %s AND %s NOT IN (%s)",
+		sqltext.QuoteTable(c.Table.Name), strings.Join(isChild, " AND "), sqltext.Quote(c.Table.Columns[id].Name), insertedSince)
+	older, err := number(ctx, s, olderSQL, keyArgs(c.Table, deletion, c.Key)...)
 	if err != nil {
 		return Unknown, err
 	}

@@ -126,7 +126,7 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 	}
 	return db.Read(ctx, func(s feed.Snapshot) error {
 		var newMembers map[string]bool
-		return sqlitelog.Reuses(ctx, s, table, g.after, g.upTo, func(entry sqlitelog.Entry) (err error) {
+		return sqlitelog.Reuses(ctx, s, table, audience.Columns, g.after, g.upTo, func(entry sqlitelog.Entry) (err error) {
 			if entry.Op == feed.Insert && newMembers == nil {
 				newMembers, err = l.keysWithNewMembers(ctx, s, b)
 			}

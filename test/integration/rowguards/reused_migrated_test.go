@@ -1,0 +1,106 @@
+package rowguards_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+)
+
+const (
+	uniqueNames = "CREATE UNIQUE INDEX names ON projects (name)"
+	newTrigger  = "CREATE TRIGGER audit AFTER DELETE ON projects BEGIN SELECT 1; END"
+)
+
+// repairTriggers opens the file, which repairs them without making records.
+func repairTriggers(db *app.Database) { db.Open(app.OpenOptions{}) }
+
+// repairAsReleased leaves cuts that do not say which columns a table had.
+func repairAsReleased(db *app.Database) {
+	repairTriggers(db)
+	db.Exec("UPDATE _tidewire_changes SET v1 = NULL WHERE op = 0")
+}
+
+func TestMigrationHidesNoReuseFromBeforeTheUpgrade(t *testing.T) {
+	t.Parallel()
+	run := func(sql string) func(*app.Database) { return func(db *app.Database) { db.Exec(sql) } }
+	const renumber = "UPDATE projects SET id = 9 WHERE id = 7"
+	for name, steps := range map[string][]func(*app.Database){
+		"a trigger":                   {run(newTrigger)},
+		"a trigger under the release": {run(newTrigger), repairAsReleased},
+		"a unique index":              {run(uniqueNames)},
+		"renamed columns":             {run(`ALTER TABLE projects RENAME name TO "a ""title"""`)},
+		"two migrations":              {run(migrate), repairTriggers, run("ALTER TABLE projects DROP name")},
+		"a dropped column":            {run("ALTER TABLE projects DROP name")},
+	} {
+		for change, c := range map[string]struct{ statements, user, want string }{
+			"reuse":   {deleteSeven + ";" + foreignSeven, "eve/other", "deleted row"},
+			"new key": {"DELETE FROM members;" + renumber + ";" + foreignSeven, "eve/other", "deleted row"},
+			"undo":    {deleteSeven + ";" + equalSeven, "ann/acme", "entries"},
+			"move":    {moveSeven, "eve/other", "entries"},
+		} {
+			t.Run(name+"/"+change, func(t *testing.T) {
+				t.Parallel()
+				db := openSQLite(t)
+				beginChangeLog(t, db)
+				db.Exec(c.statements)
+				for _, step := range steps {
+					step(db)
+				}
+				startRetaining(t, db, inOrg, storeOfAnEarlierRelease(t)).wantRead(c.user, objectPath, c.want)
+			})
+		}
+	}
+}
+
+func TestMigrationInventsNoReuse(t *testing.T) {
+	t.Parallel()
+	t.Run("a new column in the rule", func(t *testing.T) {
+		db := openSQLite(t)
+		beginChangeLog(t, db)
+		db.Exec(deleteSeven + ";" + equalSeven + "; ALTER TABLE projects ADD tenant text DEFAULT 'acme'")
+		startRetaining(t, db, "tenant = $actor.org", storeOfAnEarlierRelease(t)).wantRead("ann/acme", objectPath, "entries")
+	})
+	t.Run("the entries of another table", func(t *testing.T) {
+		db := openSQLite(t)
+		startRetaining(t, db, isMember, tidewire.Options{}).stop()
+		db.Exec("DELETE FROM members; INSERT INTO members VALUES (7, 'eve', 'owner'); ALTER TABLE members ADD note text;" + newTrigger)
+		repairAsReleased(db)
+		startRetaining(t, db, inOrg, storeOfAnEarlierRelease(t)).wantRead("ann/acme", objectPath, "entries")
+	})
+}
+
+func TestMigrationKeepsTheAgeOfEditsAndMembers(t *testing.T) {
+	t.Parallel()
+	const (
+		migrateAll = migrate + "; ALTER TABLE edits ADD note text; ALTER TABLE members ADD note text"
+		ownEdits   = "DELETE FROM edits;" + foreignSeven + ";" + freshEdit
+		// The triggers do not know the new index, so the row that it replaces is not logged.
+		unlogged = uniqueNames + "; REPLACE INTO projects VALUES (9, 'mine', 'other'); INSERT INTO projects VALUES (7, 'third', 'acme')"
+	)
+	for name, c := range map[string]struct {
+		statements, user string
+		status           int
+		want             string
+	}{
+		"old edits":            {foreignSeven, "eve", http.StatusForbidden, "deleted row"},
+		"own edits":            {ownEdits, "eve", http.StatusOK, "fresh"},
+		"own edits, and saves": {ownEdits + ";" + editSeven + "; REPLACE INTO projects VALUES (7, 'saved', 'other')", "eve", http.StatusOK, "fresh"},
+		"other members":        {equalSeven + ";" + addEve, "eve", http.StatusForbidden, "deleted row"},
+		"an undo":              {equalSeven + ";" + addAnn, "ann", http.StatusOK, "secret"},
+		"an unlogged deletion": {ownEdits + ";" + unlogged + ";" + addAnn, "ann", http.StatusForbidden, "deleted row"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := openSQLite(t)
+			db.Exec(editsTable + ";" + secretEdit)
+			n := startDocuments(t, db, tidewire.Options{})
+			n.wantDocument("ann", http.StatusOK, "secret")
+			awaitRowIn(t, db, "_tidewire_leftovers")
+			n.stop()
+			must(db.SQL.Exec("PRAGMA foreign_keys = OFF; DELETE FROM _tidewire_leftovers;" + deleteSeven + ";" + c.statements + ";" + migrateAll))
+			startDocuments(t, db, tidewire.Options{}).wantDocument(c.user, c.status, c.want)
+		})
+	}
+}
