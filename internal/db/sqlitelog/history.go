@@ -93,6 +93,10 @@ func layoutsBeforeNewTriggers(ctx context.Context, s feed.Snapshot, t *row.Table
 
 func (l Layout) lacks(column string) bool { return !slices.Contains(l.Columns, column) }
 
+func (h history) isEarlier(def int64) bool {
+	return slices.ContainsFunc(h.earlier, func(l Layout) bool { return l.Def == def })
+}
+
 func namesOf(t *row.Table, columns []int) (names []string) {
 	for _, i := range columns {
 		names = append(names, t.Columns[i].Name)

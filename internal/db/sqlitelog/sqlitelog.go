@@ -114,6 +114,9 @@ type Entry struct {
 	Row      row.Row // A column that was added later is absent.
 	// IsMinor marks a deletion that many others have followed, and whose key has no row now.
 	IsMinor bool
+	// IsMigrated marks a deletion from before the table's last migration, and the next insert of
+	// its key.
+	IsMigrated bool
 }
 
 // Reuses visits, in their order, the deletions from a table between two positions, and the inserts
@@ -142,7 +145,7 @@ func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, needed []string,
 		SQL: fmt.Sprintf("SELECT c.id, c.def, c.op, %s, %s %s AND (c.op = %d OR %s) ORDER BY c.id LIMIT %d",
 			h.hasRow(), strings.Join(cells, ", "), inRange, OpInsert, h.freesKey(), pageSize),
 	}
-	free := map[row.Value]bool{}
+	freedIn := map[row.Value]int64{} // the def of each free key's deletion
 	for {
 		page.Args = []any{t.Table, next, idOf(upTo)}
 		entries, err := s.Select(ctx, page)
@@ -153,15 +156,17 @@ func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, needed []string,
 			id, def, op := entry[0].Int(), entry[1].Int(), entry[2].Int()
 			isTaken, r := entry[3].Int() != 0, entry[4:]
 			h.omitLaterColumns(def, r)
-			switch key := t.KeyOf(r); {
+			key := t.KeyOf(r)
+			freeingDef, isFree := freedIn[key]
+			switch {
 			case op != OpInsert && id < recent && !isTaken:
-				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMinor: true})
+				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMinor: true, IsMigrated: h.isEarlier(def)})
 			case op != OpInsert:
-				free[key] = true
-				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r})
-			case free[key]:
-				delete(free, key)
-				err = visit(Entry{Position: Position(id), Op: feed.Insert, Row: r})
+				freedIn[key] = def
+				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMigrated: h.isEarlier(def)})
+			case isFree:
+				delete(freedIn, key)
+				err = visit(Entry{Position: Position(id), Op: feed.Insert, Row: r, IsMigrated: h.isEarlier(freeingDef)})
 			}
 			if err != nil {
 				return err
@@ -172,28 +177,14 @@ func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, needed []string,
 }
 
 // LastDeletion returns the number of the last entry behind a position that frees a key, or zero.
+// It reads nothing from before the table's last migration.
 func LastDeletion(ctx context.Context, s feed.Snapshot, t *row.Table, key []row.Value, after feed.Position) (int64, error) {
-	deletion, _, err := lastDeletion(ctx, s, t, key, idOf(after))
-	return deletion, err
+	return history{Table: t}.lastDeletion(ctx, s, key, idOf(after))
 }
 
-// lastDeletion also returns the layouts that it had to search. Finding the earlier ones takes a
-// scan, which a recent deletion does not need.
-func lastDeletion(ctx context.Context, s feed.Snapshot, t *row.Table, key []row.Value, after int64) (int64, history, error) {
-	search := func(h history) (int64, error) {
-		sql := fmt.Sprintf("SELECT max(c.id) %s AND c.id > ?2 AND %s AND %s", h.entries(), h.hasKey(firstRow), h.freesKey())
-		return number(ctx, s, sql, keyArgs(t, after, key)...)
-	}
-	present := history{Table: t}
-	if deletion, err := search(present); deletion != 0 || err != nil {
-		return deletion, present, err
-	}
-	all, err := historyOf(ctx, s, t, after)
-	if err != nil || len(all.earlier) == 0 {
-		return 0, all, err
-	}
-	deletion, err := search(all)
-	return deletion, all, err
+func (h history) lastDeletion(ctx context.Context, s feed.Snapshot, key []row.Value, after int64) (int64, error) {
+	sql := fmt.Sprintf("SELECT max(c.id) %s AND c.id > ?2 AND %s AND %s", h.entries(), h.hasKey(firstRow), h.freesKey())
+	return number(ctx, s, sql, keyArgs(h.Table, after, key)...)
 }
 
 // missesDeletion reports whether more than one row has taken a key since its last logged deletion.
@@ -274,6 +265,16 @@ type Children struct {
 	Operands [][]string // for each value of Key, the SQL expressions that equal it
 	Parent   *row.Table
 	Key      []row.Value
+	// Migrated is a deletion of the key that [Entry.IsMigrated]. If it is empty, no entries from
+	// before a migration count.
+	Migrated feed.Position
+}
+
+func (c Children) historyOf(ctx context.Context, s feed.Snapshot, t *row.Table) (history, error) {
+	if c.Migrated == "" {
+		return history{Table: t}, nil
+	}
+	return historyOf(ctx, s, t, idOf(c.Migrated))
 }
 
 // Age compares the children with the last deletion of their parent's key.
@@ -284,14 +285,18 @@ func (c Children) Age(ctx context.Context, s feed.Snapshot) (Age, error) {
 			isChild = append(isChild, fmt.Sprintf("%s = ?%d", operand, i+3))
 		}
 	}
-	deletion, parent, err := lastDeletion(ctx, s, c.Parent, c.Key, 0)
+	parent, err := c.historyOf(ctx, s, c.Parent)
+	if err != nil {
+		return Unknown, err
+	}
+	deletion, err := parent.lastDeletion(ctx, s, c.Key, idOf(c.Migrated)-1)
 	if err != nil || deletion == 0 {
 		return Unknown, err
 	}
 	if isMissed, err := parent.missesDeletion(ctx, s, c.Key, deletion); isMissed || err != nil {
 		return Unknown, err
 	}
-	h, err := historyOf(ctx, s, c.Table, deletion)
+	h, err := c.historyOf(ctx, s, c.Table)
 	if err != nil {
 		return Unknown, err
 	}

@@ -91,12 +91,12 @@ func (k leftovers) find(ctx context.Context, at rowguard.Place) (rowguard.Retain
 	return rowguard.Retained{Exists: len(found) > 0}, err
 }
 
-func (k leftovers) Age(ctx context.Context, at rowguard.Place) (age sqlitelog.Age, _ error) {
+func (k leftovers) Age(ctx context.Context, at rowguard.Place, migrated feed.Position) (age sqlitelog.Age, _ error) {
 	e, err := k.editsAt(ctx, at)
 	if e == nil {
 		return sqlitelog.Unknown, err
 	}
-	children := sqlitelog.Children{Table: e.Updates, Operands: e.ReferenceOperands(), Parent: e.Entity, Key: e.key}
+	children := sqlitelog.Children{Table: e.Updates, Operands: e.ReferenceOperands(), Parent: e.Entity, Key: e.key, Migrated: migrated}
 	err = k.service.cfg.Database.Read(ctx, func(s feed.Snapshot) (err error) {
 		age, err = children.Age(ctx, s)
 		return err

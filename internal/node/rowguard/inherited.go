@@ -93,8 +93,19 @@ func (r *revision) isSettled(ctx context.Context, stored storedRecord) (bool, er
 		return false, nil // Devices may have copies of the deleted document.
 	}
 	// If an earlier release has served the new row, a check would refuse that row's own copies.
-	age, err := r.keeper.Database.Age(ctx, r.place())
+	age, err := r.ageOfData(ctx)
 	return age == sqlitelog.Newer, err
+}
+
+// ageOfData looks behind a migration only if the revision has a deletion from there.
+func (r *revision) ageOfData(ctx context.Context) (sqlitelog.Age, error) {
+	var migrated feed.Position
+	for _, e := range r.events {
+		if e.isMigrated && isDeletion(e) {
+			migrated = e.position
+		}
+	}
+	return r.keeper.Database.Age(ctx, r.place(), migrated)
 }
 
 // hasOlderRecord reports whether the row had a record before its pattern was edited. That one still

@@ -107,6 +107,7 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 		e.deletedBy = g.noticed
 		e.withRelated = len(audience.Related) > 0
 		e.replayed = true
+		e.isMigrated = entry.IsMigrated
 		e.hasNewMembers = newMembers[id.key]
 		if e.hasNewMembers && e.op == feed.Insert {
 			e.isYoung, err = isYoungInLog(ctx, s, e)
@@ -117,9 +118,12 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 		g.replayedTo = entry.Position
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if entry.IsMinor {
+		switch {
+		case entry.IsMigrated && (entry.IsMinor || l.queued >= roomFor(feed.Update)):
+			// An overflow would apply the deletion to rows with a record too.
+		case entry.IsMinor:
 			l.overflowLocked(id, e)
-		} else {
+		default:
 			l.queueLocked(id, e)
 		}
 		return nil

@@ -117,6 +117,9 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 // earlier reuse too.
 func (r *revision) historyFor(ctx context.Context, stored storedRecord, o owner) (events []rowEvent, reusedAt time.Time, err error) {
 	if stored.Data != nil && !r.precedesReplay(o) {
+		// A migration may delete rows and insert them with converted values. The comparison with
+		// the record allows for that, and the test for an undo does not.
+		r.events = slices.DeleteFunc(r.events, func(e rowEvent) bool { return e.isMigrated })
 		return r.events, time.Time{}, nil
 	}
 	r.used = r.used || stored.Data != nil
@@ -235,7 +238,7 @@ func (r *revision) reviseLeftover(ctx context.Context, o *owner, before owner) e
 		o.Leftover = found.Exists
 		return nil
 	}
-	age, err := r.keeper.Database.Age(ctx, r.place())
+	age, err := r.ageOfData(ctx)
 	o.Leftover = age != sqlitelog.Newer
 	o.IsOwnLeftover = o.Leftover && o.isDeleted() && o.ForeignUntil.Equal(before.ForeignUntil)
 	return err

@@ -34,6 +34,9 @@ type rowEvent struct {
 	// replayed means that the event is from SQLite's log or an [overflow]. Later events of its row
 	// may be missing, and other nodes may have seen it too.
 	replayed bool
+	// isMigrated means that a migration has followed the replayed deletion that the event is or
+	// succeeds. Only a first record takes such an event.
+	isMigrated bool
 	// hasNewMembers may be set for a replayed insert: see [ledger.keysWithNewMembers].
 	hasNewMembers bool
 	// isYoung is set beside it if the insert may be from the second of its time of creation.

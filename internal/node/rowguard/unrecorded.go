@@ -43,7 +43,7 @@ func (r *revision) dataPrecedesReplay(ctx context.Context) (bool, error) {
 	if isDeletion(last) || r.keeper.Database == nil {
 		return isDeletion(last), nil
 	}
-	age, err := r.keeper.Database.Age(ctx, r.place())
+	age, err := r.ageOfData(ctx)
 	return age == sqlitelog.Older, err
 }
 

@@ -1,6 +1,7 @@
 package rowguards_test
 
 import (
+	"fmt"
 	"net/http"
 	"testing"
 
@@ -93,14 +94,36 @@ func TestMigrationKeepsTheAgeOfEditsAndMembers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			db := openSQLite(t)
-			db.Exec(editsTable + ";" + secretEdit)
-			n := startDocuments(t, db, tidewire.Options{})
-			n.wantDocument("ann", http.StatusOK, "secret")
-			awaitRowIn(t, db, "_tidewire_leftovers")
-			n.stop()
+			db := openWithRecordedDocument(t)
 			must(db.SQL.Exec("PRAGMA foreign_keys = OFF; DELETE FROM _tidewire_leftovers;" + deleteSeven + ";" + c.statements + ";" + migrateAll))
 			startDocuments(t, db, tidewire.Options{}).wantDocument(c.user, c.status, c.want)
 		})
 	}
+}
+
+func TestRecordDecidesAcrossAMigrationThatCopiesRows(t *testing.T) {
+	t.Parallel()
+	reload := func(table, columns string) string {
+		return fmt.Sprintf("CREATE TABLE saved AS SELECT %s FROM %s; DELETE FROM %[2]s; INSERT INTO %[2]s SELECT * FROM saved", columns, table)
+	}
+	t.Run("converted rows", func(t *testing.T) {
+		db := openWithRecordedDocument(t)
+		must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + reload("projects", "id, upper(name), org") + ";" + migrate))
+		startDocuments(t, db, tidewire.Options{}).wantDocument("ann", http.StatusOK, "secret")
+	})
+	t.Run("the edits of a deleted row", func(t *testing.T) {
+		db := openWithRecordedDocument(t)
+		must(db.SQL.Exec(reuseSeven + ";" + migrate + ";" + reload("edits", "*")))
+		startDocuments(t, db, tidewire.Options{}).wantDocument("eve", http.StatusForbidden, "deleted row")
+	})
+}
+
+func openWithRecordedDocument(t *testing.T) *app.Database {
+	db := openSQLite(t)
+	db.Exec(editsTable + ";" + secretEdit)
+	n := startDocuments(t, db, tidewire.Options{})
+	n.wantDocument("ann", http.StatusOK, "secret")
+	awaitRecord(t, db, "_tidewire_leftovers", "members")
+	n.stop()
+	return db
 }
