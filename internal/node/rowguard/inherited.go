@@ -97,10 +97,18 @@ func (r *revision) isSettled(ctx context.Context, stored storedRecord) (bool, er
 	return age == sqlitelog.Newer, err
 }
 
-// ageOfData looks behind a migration only if the revision has a deletion from there.
-func (r *revision) ageOfData(ctx context.Context) (sqlitelog.Age, error) {
+func isMigrated(e rowEvent) bool { return e.isMigrated }
+
+// hasNoWork reports whether a revision in the background has learned nothing about its row.
+func (r *revision) hasNoWork() bool {
+	return r.mode < draining && len(r.events) == 0 && r.read == nil && r.notes == 0 && r.regrants == 0
+}
+
+// ageOfData looks behind a migration only for a deletion from there, among the revision's events or
+// those that its record takes.
+func (r *revision) ageOfData(ctx context.Context, taken ...rowEvent) (sqlitelog.Age, error) {
 	var migrated feed.Position
-	for _, e := range r.events {
+	for _, e := range slices.Concat(taken, r.events) {
 		if e.isMigrated && isDeletion(e) {
 			migrated = e.position
 		}

@@ -41,6 +41,14 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 			return o, err
 		}
 	}
+	if stored.Data != nil && !r.precedesReplay(o) && slices.ContainsFunc(r.events, isMigrated) {
+		// A migration may delete rows and insert them with converted values. The comparison with
+		// the record allows for that, and the test for an undo does not.
+		r.events = slices.DeleteFunc(r.events, isMigrated)
+		if r.hasNoWork() {
+			return o, nil
+		}
+	}
 	events, reusedAt, err := r.historyFor(ctx, stored, o)
 	if err != nil {
 		return o, err
@@ -90,7 +98,7 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 	if err := r.keeper.addStoreTimes(ctx, &o); err != nil {
 		return o, err
 	}
-	if err := r.reviseLeftover(ctx, &o, before); err != nil {
+	if err := r.reviseLeftover(ctx, &o, before, events); err != nil {
 		return o, err
 	}
 	isNewlyPresumed := o.isLastPresumed() && !o.ForeignUntil.Equal(before.ForeignUntil) && stored.inDatabase
@@ -117,9 +125,6 @@ func (r *revision) tryStore(ctx context.Context) (o owner, err error) {
 // earlier reuse too.
 func (r *revision) historyFor(ctx context.Context, stored storedRecord, o owner) (events []rowEvent, reusedAt time.Time, err error) {
 	if stored.Data != nil && !r.precedesReplay(o) {
-		// A migration may delete rows and insert them with converted values. The comparison with
-		// the record allows for that, and the test for an undo does not.
-		r.events = slices.DeleteFunc(r.events, func(e rowEvent) bool { return e.isMigrated })
 		return r.events, time.Time{}, nil
 	}
 	r.used = r.used || stored.Data != nil
@@ -225,7 +230,7 @@ func (r *revision) rewrittenTimes(events []rowEvent, gapEnd time.Time) (times []
 
 // reviseLeftover looks for data in the database that has outlived a new deletion. Data that was
 // left once stays so until none exists, since a compaction may merge it with newer data.
-func (r *revision) reviseLeftover(ctx context.Context, o *owner, before owner) error {
+func (r *revision) reviseLeftover(ctx context.Context, o *owner, before owner, events []rowEvent) error {
 	isReused := !o.ForeignUntil.IsZero() && !o.ForeignUntil.Equal(before.ForeignUntil) && !o.ForeignUntil.Equal(before.DeletedAt)
 	if r.keeper.Database == nil || !o.isDeleted() && !isReused && !o.Leftover {
 		return nil
@@ -238,7 +243,7 @@ func (r *revision) reviseLeftover(ctx context.Context, o *owner, before owner) e
 		o.Leftover = found.Exists
 		return nil
 	}
-	age, err := r.ageOfData(ctx)
+	age, err := r.ageOfData(ctx, events...)
 	o.Leftover = age != sqlitelog.Newer
 	o.IsOwnLeftover = o.Leftover && o.isDeleted() && o.ForeignUntil.Equal(before.ForeignUntil)
 	return err

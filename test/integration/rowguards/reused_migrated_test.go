@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv/app"
@@ -99,6 +100,31 @@ func TestMigrationKeepsTheAgeOfEditsAndMembers(t *testing.T) {
 			startDocuments(t, db, tidewire.Options{}).wantDocument(c.user, c.status, c.want)
 		})
 	}
+}
+
+func TestKeyThatWasFreedBeforeAMigrationGetsItsOwnEdits(t *testing.T) {
+	t.Parallel()
+	// The replay stores nothing that a test could wait for. Any order must give the same result.
+	const replay = 300 * time.Millisecond
+	t.Run("without a record", func(t *testing.T) {
+		db := openWithRecordedDocument(t)
+		db.Exec("DELETE FROM _tidewire_leftovers; DELETE FROM edits;" + deleteSeven + ";" + migrate)
+		n := startDocuments(t, db, tidewire.Options{})
+		time.Sleep(replay)
+		db.Exec(foreignSeven + ";" + freshEdit)
+		n.wantDocument("eve", http.StatusOK, "fresh")
+	})
+	t.Run("with a record", func(t *testing.T) {
+		db := openWithRecordedDocument(t)
+		n := startDocuments(t, db, tidewire.Options{})
+		db.Exec("DELETE FROM edits;" + deleteSeven)
+		awaitRecord(t, db, "_tidewire_leftovers", "deletedAt")
+		n.stop()
+		db.Exec(migrate + ";" + foreignSeven + ";" + freshEdit)
+		n = startDocuments(t, db, tidewire.Options{})
+		time.Sleep(replay)
+		n.wantDocument("eve", http.StatusOK, "fresh")
+	})
 }
 
 func TestRecordDecidesAcrossAMigrationThatCopiesRows(t *testing.T) {
