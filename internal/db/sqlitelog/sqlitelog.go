@@ -120,7 +120,8 @@ type Entry struct {
 }
 
 // Reuses visits, in their order, the deletions from a table between two positions, and the inserts
-// that take the keys of those that are not minor. It skips entries that lack a needed column.
+// that take the keys of those that are not minor. Entries from before a migration count only if
+// they have the needed columns, and their key has a row now.
 func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, needed []string, after, upTo feed.Position, visit func(Entry) error) error {
 	h, err := historyOf(ctx, s, t, idOf(after), needed...)
 	if err != nil {
@@ -159,8 +160,10 @@ func Reuses(ctx context.Context, s feed.Snapshot, t *row.Table, needed []string,
 			key := t.KeyOf(r)
 			freeingDef, isFree := freedIn[key]
 			switch {
+			case h.isEarlier(def) && !isTaken:
+				// The log may lack the key's last deletion, so older entries would mislead.
 			case op != OpInsert && id < recent && !isTaken:
-				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMinor: true, IsMigrated: h.isEarlier(def)})
+				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMinor: true})
 			case op != OpInsert:
 				freedIn[key] = def
 				err = visit(Entry{Position: Position(id), Op: feed.Delete, Row: r, IsMigrated: h.isEarlier(def)})

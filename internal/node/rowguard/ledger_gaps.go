@@ -119,7 +119,7 @@ func (l *ledger) replayGap(ctx context.Context, rule *Rule, g *gap) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		switch {
-		case entry.IsMigrated && (entry.IsMinor || l.queued >= roomFor(feed.Update)):
+		case entry.IsMigrated && l.queued >= roomFor(feed.Update):
 			// An overflow would apply the deletion to rows with a record too.
 		case entry.IsMinor:
 			l.overflowLocked(id, e)

@@ -7,7 +7,11 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/object"
+	"github.com/tidewire/tidewire/storage/sqlite"
+	"github.com/tidewire/tidewire/stream"
 )
 
 const (
@@ -125,6 +129,21 @@ func TestKeyThatWasFreedBeforeAMigrationGetsItsOwnEdits(t *testing.T) {
 		time.Sleep(replay)
 		n.wantDocument("eve", http.StatusOK, "fresh")
 	})
+}
+
+func TestDataWithoutARowIsWithheldWhateverPrecededAMigration(t *testing.T) {
+	t.Parallel()
+	db, store := openSQLite(t), openFile(t, sqlite.StreamOptions{})
+	must(store.Append(t.Context(), object.LogName("project.7"), []byte("secret"), stream.AppendOptions{}))
+	beginChangeLog(t, db)
+	// The reuse precedes the data, and the new index removes its row without an entry.
+	db.Exec("DELETE FROM _tidewire_marks;" + deleteSeven + ";" + foreignSeven + `;
+		INSERT INTO _tidewire_marks SELECT max(id), unixepoch('now', '-2 hours'), 0 FROM _tidewire_changes;` +
+		uniqueNames + "; REPLACE INTO projects VALUES (9, 'mine', 'other')")
+	n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
+	testenv.Eventually(t, "the backfill", func() bool { return countRecords(t, store) > 0 })
+	db.Exec(equalSeven)
+	n.wantRead("ann/acme", objectPath, "deleted row")
 }
 
 func TestRecordDecidesAcrossAMigrationThatCopiesRows(t *testing.T) {
