@@ -30,7 +30,8 @@ type block struct {
 	// mergesColumns means that it has USING or a natural join.
 	mergesColumns bool
 	// nestsJoins means that it has a JOIN b JOIN c ON … ON …, so the order of joined may be wrong.
-	nestsJoins bool
+	nestsJoins     bool
+	joinConditions []joinCondition
 
 	list    tokens // of SELECT or RETURNING
 	stars   []star
@@ -59,6 +60,7 @@ func (s *Statement) parseBlock(ts tokens, parent *block) *block {
 	}
 	s.parseList(b)
 	s.markErasableKeys(b)
+	s.noteConditions(b)
 	if len(ts) > 0 && s.blocks[ts[0].Pos] == nil { // A first branch begins at the same token.
 		s.blocks[ts[0].Pos] = b
 	}

@@ -13,6 +13,9 @@ func (s *Statement) markErasableKeys(b *block) {
 	if !b.isSelect() || !items.contain("rollup", "cube", "sets") {
 		return
 	}
+	if s.views > 0 {
+		markMixable(b.sources)
+	}
 	for i, o := range b.outputs {
 		b.outputs[i].reads = changed(o.reads, func(r *Read) {
 			own := Key{Row: r.Row, aggregates: r.aggregates}.aggregatesInBlock()

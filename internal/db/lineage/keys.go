@@ -41,6 +41,11 @@ func (k Key) inner() Key {
 	return k
 }
 
+// isAggregatedWithin reports whether the first source of the key's row has collected it in a list.
+func (k Key) isAggregatedWithin() bool {
+	return len(k.aggregates) > 0 && k.aggregates[0].depth < len(k.Row)
+}
+
 // WithKeys yields texts whose result ends with one more column for each key. That is NULL where the
 // key's row is not behind a row of the result. There is none if a key could reach anything else
 // that the statement writes or returns. Use the first that the database accepts.
@@ -225,6 +230,8 @@ func (r *rewrite) expressionFor(b *block, key Key, carrier string) (expression s
 		return r.packed(key, parts), true
 	case parts != nil:
 		return parts[0], true
+	case from.isView:
+		return r.keyFromForeignKeys(key)
 	case from.block == nil:
 		return "", false
 	}
@@ -235,10 +242,9 @@ func (r *rewrite) expressionFor(b *block, key Key, carrier string) (expression s
 // existingParts returns an expression for each column of a key, if its first source has them all.
 func (r *rewrite) existingParts(key Key) (parts []string) {
 	from := key.Row[0]
-	isFixed := from.block == nil || r.tokens.contain("recursive") // Its branches have to share a key.
-	isAggregatedWithin := len(key.aggregates) > 0 && key.aggregates[0].depth < len(key.Row)
+	isFixed := from.block == nil || r.tokens.contain("recursive")                           // Its branches have to share a key.
 	needsTable := r.mayBeNull(key) && !isFixed && r.tokens.contain("left", "right", "full") // See [rewrite.packed].
-	if isAggregatedWithin || needsTable {
+	if key.isAggregatedWithin() || needsTable {
 		return nil
 	}
 	for _, c := range key.Columns {
@@ -246,7 +252,7 @@ func (r *rewrite) existingParts(key Key) (parts []string) {
 		if o.name == "" {
 			return nil
 		}
-		part := from.qualifier() + sqltext.Quote(o.name)
+		part := from.column(o)
 		if o.isRecast() {
 			part = r.restored(part, c.Type)
 		}
@@ -275,6 +281,8 @@ func (r Row) outputFor(table row.Name, column string, mayShare bool) (found outp
 	}
 	return found
 }
+
+func (from *source) column(o output) string { return from.qualifier() + sqltext.Quote(o.name) }
 
 func (from *source) qualifier() string {
 	if !isName(from.alias) {

@@ -26,6 +26,7 @@ type source struct {
 	listed []Read
 	// isElementList is set for json_array_elements, whose unknown output is only the column value.
 	isElementList bool
+	joining       joining
 }
 
 type sourceKind uint8
@@ -99,19 +100,26 @@ func (s *Statement) withDefinitions(ts tokens) tokens {
 // parseFrom adds sources to a block one by one, so that LATERAL finds the earlier ones.
 func (s *Statement) parseFrom(b *block, ts tokens) {
 	left := len(b.joined)
+	firstSource := len(b.sources)
 	for _, joins := range ts.split(",") {
 		if s.dialect != sqltext.SQLite { // In SQLite, a comma binds as tightly as JOIN.
 			left = len(b.joined)
+			firstSource = len(b.sources)
 		}
 		var kind tokens // the words before JOIN
 		for _, item := range joins.split("join") {
 			right := len(b.joined)
+			rightSource := len(b.sources)
 			s.parseJoined(b, item.skipAny("only"))
+			own, nextKind := cutJoinWords(item)
+			restricted := noteJoin(kind, b.sources[firstSource:rightSource], b.sources[rightSource:])
+			b.joinConditions = append(b.joinConditions, joinCondition{own.after("on"), restricted})
 			using, afterUsing := item.after("using").cutParentheses()
 			if kind.contain("natural") || len(using) > 0 {
 				b.mergesColumns = true
 				j := join{left: b.joined[left:right], right: b.joined[right:], keepsRight: kind.contain("right", "full")}
 				j.shared = s.sharedNames(j, using)
+				s.noteSharedColumns(b, j, restricted)
 				b.joined = slices.Concat(b.joined[:left], j.merged(s.dialect))
 				if afterUsing.beginWith("as") {
 					s.aliasSharedColumns(b, afterUsing.at(1), b.joined[left:], j.shared)
@@ -120,7 +128,7 @@ func (s *Statement) parseFrom(b *block, ts tokens) {
 			if len(item.after("on", "using").after("on", "using")) > 0 {
 				b.nestsJoins = true
 			}
-			kind = item[item.index("natural", "right", "full"):]
+			kind = nextKind
 		}
 	}
 }

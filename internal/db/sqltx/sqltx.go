@@ -88,6 +88,9 @@ type Column struct {
 	Table  row.Name
 	Origin string
 	Key    bool
+	// HasCustomCollation means that the stored column may take different texts for equal: its
+	// collation is a user-defined one in PostgreSQL, or is not BINARY in SQLite.
+	HasCustomCollation bool
 	// RowID tells the mentions of a table in a statement apart. It is empty if that is unknown.
 	RowID string
 }
