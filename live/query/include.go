@@ -246,6 +246,7 @@ func (c *compiler) parentParam(o syntax.Operand, t row.Type) arg {
 	col := findColumn(parent, syntax.Operand{Text: name, Bare: true})
 	if c.part == "by" {
 		col, _ = strconv.Atoi(name[1:])
+		c.notePaddedLink(col, t)
 	} else if c.whereReadsParent = true; col < 0 {
 		c.fail(o.Pos, "%s", noColumn(parent, name))
 	}

@@ -43,6 +43,8 @@ type Nested struct {
 	inherited    bool // the join takes the place of the entity's rule, which says no more
 	// junctionInherited is the same for the entity that Through names with VISIBLE.
 	junctionInherited bool
+	// unpadded has the text keys of the parent that a char(n) refers to: see [Nested.joinedValue].
+	unpadded row.Mask
 
 	//lint:ignore U1000 plans.Of reaches it through a promoted method.
 	includePlan
@@ -74,7 +76,9 @@ func (q *Query) InnerTables() (tables []*row.Table) {
 
 // Bind returns the query for the related rows of one parent.
 func (n *Nested) Bind(root *Bound, parent row.Row) (*Bound, error) {
-	b, err := n.Query.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte { return row.AppendJSON(text, t, parent[col]) }))
+	b, err := n.Query.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte {
+		return row.AppendJSON(text, t, n.joinedValue(parent, col))
+	}))
 	return b.guardedIf(root.guarded), err
 }
 
