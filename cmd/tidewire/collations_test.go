@@ -185,3 +185,32 @@ func TestPrintedTableRefersToACaseSensitiveKey(t *testing.T) {
 		wantInText(t, mustRun(t, "doctor", "-c", config), `ok    documents[0]`)
 	})
 }
+
+func TestDoctorCorrectsAReferenceThatMatchesAnotherSpellingOnPostgres(t *testing.T) {
+	t.Parallel()
+	db := newAppDB(t, testenv.Postgres(t), `CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+		CREATE TABLE pages (id varchar(9) PRIMARY KEY, owner text, slug text COLLATE nocase UNIQUE);
+		CREATE TABLE notes (id int PRIMARY KEY, padded char(3) REFERENCES pages, "Folded" text COLLATE nocase,
+			exact text COLLATE "C" REFERENCES pages, slug text COLLATE nocase REFERENCES pages (slug));
+		INSERT INTO pages VALUES ('a', 'ann'), ('A', 'eve'), ('a ', 'eve'); INSERT INTO notes VALUES (1, 'a', 'a')`)
+	// PostgreSQL 18 refuses such a foreign key.
+	db.sql(`DO $$ BEGIN ALTER TABLE notes ADD FOREIGN KEY ("Folded") REFERENCES pages;
+		EXCEPTION WHEN collation_mismatch THEN ALTER TABLE notes ALTER "Folded" TYPE text COLLATE "default"; END $$`)
+	yaml := "database: " + db.url + "\nauth: {jwt: {secret: " + jwtSecret + `}}
+entities:
+  - {name: page, from: pages, visible: owner = $actor.id}
+  - {name: note, from: notes, visible: padded IN VISIBLE page OR Folded IN VISIBLE page}
+queries: [{name: notes, entity: note, guard: authenticated}]`
+	a := &collatedApp{t, yaml, func(sql string) { db.sql(sql) }}
+	if report := a.doctor(); strings.Contains(report, "(exact)") || strings.Contains(report, "(slug)") {
+		t.Errorf("a correct reference is reported:\n%s", report)
+	}
+	a.applyFix("REFERENCE_COLLATION", `ALTER TABLE .* TYPE .*;`)
+	s := serve(t, yaml, nil)
+	for user, want := range map[string]int{"ann": 1, "eve": 0} {
+		notes := mustRun(t, "query", "notes", "--once", "--url", s.url, "--token", token(t, user, nil))
+		if strings.Count(notes, "padded") != want {
+			t.Errorf("%s sees %s, want %d notes", user, notes, want)
+		}
+	}
+}
