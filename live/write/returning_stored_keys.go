@@ -70,16 +70,15 @@ func (t *tracer) searchKeys(ctx context.Context, key lineage.Read, to row.Kind) 
 // keySearchSQL returns a query that takes the name of the table and selects a [keySearch].
 func (t *tracer) keySearchSQL(key lineage.Read, to row.Kind) string {
 	const (
-		isRowID  = `NOT EXISTS (SELECT 1 FROM pragma_index_list(?1, 'main') WHERE origin = 'pk')`
+		isRowID = `EXISTS (SELECT 1 FROM pragma_table_info(?1, 'main') WHERE pk AND name = %s)
+			AND NOT EXISTS (SELECT 1 FROM pragma_index_list(?1, 'main') WHERE origin = 'pk')`
 		isStrict = `EXISTS (SELECT 1 FROM pragma_table_list(?1) WHERE schema = 'main' AND strict)`
 	)
 	var cases strings.Builder
 	when := func(condition string, outcome keySearch) {
 		fmt.Fprintf(&cases, "WHEN %s THEN '%s' ", condition, outcome)
 	}
-	if key.Key {
-		when(isRowID, noneConfused)
-	}
+	when(fmt.Sprintf(isRowID, sqltext.Literal(key.Origin)), noneConfused)
 	if key.Type.Kind == row.Int || key.Type.Kind == row.Text {
 		when(isStrict, noneConfused)
 	}

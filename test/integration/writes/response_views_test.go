@@ -249,3 +249,15 @@ func TestResponsesTreatAUniqueIndexLikeAPrimaryKey(t *testing.T) {
 		}
 	})
 }
+
+func TestResponsesFindObjectsByAUniqueIndexOnAnyTypeOfSQLite(t *testing.T) {
+	t.Parallel()
+	w := worldOfTwoOwners(t, onSQLite)
+	for i, declared := range []string{"uuid", "date", ""} {
+		table := fmt.Sprint("stock", i)
+		w.exec(fmt.Sprintf(`CREATE TABLE %[1]s (id %[2]s NOT NULL UNIQUE, team integer, note text);
+			INSERT INTO %[1]s VALUES ('a', 1, 'ann-1'), ('b', 2, 'bob-2')`, table, declared))
+		w.serveToOwnTeam(table)
+		w.wantOwnNotes("(SELECT json_group_array(json_object('id', id, 'note', note)) FROM " + table + ")")
+	}
+}
