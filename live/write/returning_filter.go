@@ -79,7 +79,13 @@ func (f rowFilter) filterObject(o tracedObject) json.RawMessage {
 				continue
 			}
 			isReadAllowed := f.allowsOnce(&o.reads[i][n], member.value, o)
-			isAllowed = isAllowed && isReadAllowed
+			if r.item != nil && hasMembers {
+				item := *r.item
+				item.isListAllowed = isReadAllowed
+				inner = append(inner, item)
+				continue
+			}
+			isAllowed = isAllowed && (isReadAllowed || r.isListAllowed)
 		}
 		if inner != nil {
 			parent := o // Only this copy goes to the heap, so plain rows cost no allocation.
@@ -144,7 +150,7 @@ func (f rowFilter) allows(r tracedRead, value json.RawMessage, o tracedObject) b
 	if table == nil { // The statement has found another table than its description.
 		return exposure.Views(a.shown, "", r.Table) == nil
 	}
-	keys, areAdded := f.keysOf(r, table, o)
+	keys, areAdded := f.keysOf(r, value, table, o)
 	conversions := a.returning.conversionsToCheck(r, areAdded)
 	isNoRow := hasNull
 	if conversions != nil { // Only the first column is known to have no JSONB null.
@@ -191,7 +197,10 @@ func hasNull(key fields) bool {
 func beginsWithNull(key fields) bool { return len(key) > 0 && hasNull(key[:1]) }
 
 // keysOf returns the keys of the stored rows from which a value comes. An unknown one lacks values.
-func (f rowFilter) keysOf(r tracedRead, table *row.Table, o tracedObject) (keys []fields, areAdded bool) {
+func (f rowFilter) keysOf(r tracedRead, value json.RawMessage, table *row.Table, o tracedObject) (keys []fields, areAdded bool) {
+	if r.foreignKey != nil {
+		return []fields{o.foreignKeyOf(r, value)}, false
+	}
 	isItemOfList := r.IsAggregated() && r.Path != nil
 	if packed := f.addedKey(r, packedColumn); packed != nil && !isItemOfList {
 		var objects []json.RawMessage
@@ -211,12 +220,12 @@ func (f rowFilter) keysOf(r tracedRead, table *row.Table, o tracedObject) (keys 
 	areAdded = true
 	for _, i := range table.Key {
 		column := table.Columns[i].Name
-		value := f.addedKey(r, column)
-		if value == nil {
-			value = o.returnedKey(r, column)
+		part := f.addedKey(r, column)
+		if part == nil {
+			part = o.returnedKey(r, column)
 			areAdded = false
 		}
-		key = append(key, field{column, value})
+		key = append(key, field{column, part})
 	}
 	return []fields{key}, areAdded
 }

@@ -46,6 +46,9 @@ func (p *keyPlan) judgedReads(ctx context.Context, c tracedColumn) (judged []tra
 			assumed.Name = c.Name
 			untraced.Assumed = append(untraced.Assumed, assumed)
 		case keyAdded:
+			if r.IsAggregated() && r.Path != nil && r.NeedsForeignKey() {
+				r.item = p.asItem(ctx, r)
+			}
 			if r.IsAggregated() { // Nothing tells which of the rows is behind which part of a list.
 				r.Path = nil
 			}

@@ -20,6 +20,12 @@ type tracedRead struct {
 	isReplaced bool
 	// mayGetRecastKey has the result of [lineage.Read.MayGetRecastKey].
 	mayGetRecastKey bool
+	// item is set if a list stays although its rows are not all allowed: see [tracer.asItem].
+	item *tracedRead
+	// foreignKey has the members of such an item that identify the value's row.
+	foreignKey []tracedRead
+	// isListAllowed is set in a copy of item, while a list whose rows are all allowed is filtered.
+	isListAllowed bool
 }
 
 // isUnknownToClient is the opposite of [source.isKnownToClient] for a parameter of a statement.

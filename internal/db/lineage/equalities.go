@@ -87,10 +87,28 @@ func (s *Statement) noteConditions(b *block) {
 	for _, condition := range append(b.joinConditions, where) {
 		for _, term := range conjunctsOf(condition.tokens) {
 			if operands := term.split("=", "=="); len(operands) == 2 {
-				noteEquality(s.comparedColumn(b, operands[0]), s.comparedColumn(b, operands[1]), condition.restricted)
+				s.noteComparison(b, valuesIn(operands[0]), valuesIn(operands[1]), condition.restricted)
 			}
 		}
 	}
+}
+
+func (s *Statement) noteComparison(b *block, left, right []tokens, restricted []*source) {
+	if len(left) != len(right) {
+		return
+	}
+	for i := range left {
+		noteEquality(s.comparedColumn(b, left[i]), s.comparedColumn(b, right[i]), restricted)
+	}
+}
+
+// valuesIn returns those of a row such as (a, b), or a single one.
+func valuesIn(operand tokens) []tokens {
+	inside := operand.withoutParentheses()
+	if isSubquery(inside) {
+		return nil
+	}
+	return inside.split(",")
 }
 
 // conjunctsOf returns parts of a condition that are true whenever it is.

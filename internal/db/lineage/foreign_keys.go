@@ -124,3 +124,47 @@ func (r Row) absenceTest() (condition string, ok bool) {
 func (o output) isNullWithoutRow() bool {
 	return len(o.reads) == 1 && o.reads[0].Form <= Copied && o.reads[0].Path == nil && !o.reads[0].mayComeFromWrite()
 }
+
+// NeedsForeignKey reports whether a view has left out the key of the value's row.
+func (r Read) NeedsForeignKey() bool { return r.viewLacksKey }
+
+// keyPathsAmong takes the reads of a column, and returns [Read.KeyPaths] for one of them.
+func (r Read) keyPathsAmong(reads []Read) (paths [][]string) {
+	if !r.viewLacksKey || r.hasLostForeignKey || !r.IsAggregated() {
+		return nil
+	}
+	for _, column := range r.RowKey {
+		candidates := r.equalToKey(column, reads)
+		at := slices.IndexFunc(candidates, func(key Read) bool {
+			isUncertain := func(other Read) bool { return other.MayBeReplaced && slices.Equal(other.Path, key.Path) }
+			isInItem := r.IsInObjectOf(key) && len(key.aggregates) == len(r.aggregates)
+			return key.Form == Copied && isInItem && !key.mayComeFromWrite() && !slices.ContainsFunc(reads, isUncertain)
+		})
+		if at < 0 {
+			return nil
+		}
+		paths = append(paths, candidates[at].Path)
+	}
+	return paths
+}
+
+// equalToKey returns those of some reads that are equal to a key column of the value's row.
+func (r Read) equalToKey(column string, reads []Read) (found []Read) {
+	r.Origin = column
+	for _, equal := range r.equalColumns() {
+		for _, other := range reads {
+			if other.Origin == equal.Origin && other.Table == equal.Table && equal.Row.leadsTo(other.Row) {
+				found = append(found, other)
+			}
+		}
+	}
+	return found
+}
+
+// noteRemoval takes the members that are removed from an object around the value.
+func (r *Read) noteRemoval(removed []Read) {
+	isRemoved := func(column string) bool { return r.equalToKey(column, removed) != nil }
+	if r.viewLacksKey && slices.ContainsFunc(r.RowKey, isRemoved) {
+		r.hasLostForeignKey = true
+	}
+}

@@ -176,6 +176,11 @@ type Read struct {
 	viewLacksKey bool
 	// viewHasPartOfKey means that the outermost view returns at least one column of that key.
 	viewHasPartOfKey bool
+	// KeyPaths has the Path of a member that is equal to each column of RowKey, if the value is in
+	// an item of a list and its view lacks the key. It is nil unless the item has them all.
+	KeyPaths [][]string
+	// hasLostForeignKey means that such a member was removed, so another one may have its name.
+	hasLostForeignKey bool
 	// isChoice means that coalesce may return another stored value instead.
 	isChoice bool
 	// RowKey is the [Relation.Key] of its table, or nil if the value was not followed.
@@ -231,6 +236,7 @@ func (s *Statement) Reads(columns []sqltx.Column) (all [][]Read) {
 		isTraced := c.Origin == ""
 		for n, r := range reads {
 			reads[n].RowID = r.rowID()
+			reads[n].KeyPaths = r.keyPathsAmong(reads)
 			if r.Table == c.Table && r.Origin == c.Origin && r.Form < Rearranged {
 				reads[n].Form = Plain // It may be in a cast that changes nothing.
 				isTraced = true

@@ -121,11 +121,19 @@ func removedAt(path []string, reads []Read) []Read {
 // only marked, so that the same key in another branch of a CASE does not stand in for it.
 func withoutMembers(names []string, reads []Read) []Read {
 	isRemoved := func(member string) bool { return slices.Contains(names, member) }
-	kept := slices.DeleteFunc(reads, func(r Read) bool {
+	var kept, removed []Read
+	for _, r := range reads {
 		// An unknown operand on either side of || may be an array.
 		mayBeInArray := r.arrays > 0 || r.mayBeAppended || r.MayBeReplaced
-		return r.Path != nil && isRemoved(r.Path[0]) && !mayBeInArray && !r.IdentifiesRow()
-	})
+		if r.Path != nil && isRemoved(r.Path[0]) && !mayBeInArray && !r.IdentifiesRow() {
+			removed = append(removed, r)
+		} else {
+			kept = append(kept, r)
+		}
+	}
+	for i := range kept {
+		kept[i].noteRemoval(removed)
+	}
 	return replacedBy(isRemoved, kept)
 }
 

@@ -41,6 +41,7 @@ func TestResponsesFindTheRowsOfViewsByForeignKeys(t *testing.T) {
 			"SELECT o.*, l.note FROM orders o JOIN parts p ON p.id = o.part LEFT JOIN lots l ON l.id = p.id AND l.lot = o.lot",
 			"SELECT num, part, l.lot, note FROM orders o JOIN lots l ON l.id = o.part",
 			"WITH p AS (SELECT * FROM parts) SELECT min(num) AS num, part, note FROM orders JOIN p ON id = part GROUP BY part, note",
+			"SELECT o.*, note FROM orders o LEFT JOIN lots l ON (l.lot, l.id) = (o.lot, o.part)",
 			"SELECT a.id AS num, b.note FROM parts a JOIN parts b ON b.id = a.id",
 		}
 		if w.kind == onPostgres {
@@ -56,6 +57,51 @@ func TestResponsesFindTheRowsOfViewsByForeignKeys(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestResponsesKeepTheItemsOfAListWithForeignKeys(t *testing.T) {
+	withTwoOwners(t, func(t *testing.T, w *world) {
+		w.createOrders()
+		w.exec("CREATE VIEW v AS SELECT o.*, note FROM orders o LEFT JOIN parts ON id = part")
+		for _, c := range []struct{ members, orders, want string }{
+			{"'k', part, 'n', note", "1, 2, 4", "[{k:1,n:ann-1},{k:2},{k:null,n:null}]"},
+			{"'k', part, 'n', note", "1, 3, 4", "[{k:1,n:ann-1},{k:9,n:null},{k:null,n:null}]"},
+			{"'k', part, 'p', <object>('n', note)", "1, 2", "[{k:1,p:{n:ann-1}},{k:2,p:{}}]"},
+			{"'k', other, 'n', note", "1, 2", "[{k:2},{k:1}]"},
+			{"'k', other, 'n', note", "1, 3", "[{k:2,n:ann-1},{k:1,n:null}]"},
+		} {
+			ann, _ := w.returningFromParts(w.inDialect("(SELECT <collect>(<object>(" + c.members + ") ORDER BY num) FROM v WHERE num IN (" + c.orders + "))"))
+			if got := strings.NewReplacer(`"`, "", `\`, "", " ", "").Replace(ann); !strings.Contains(got, c.want) {
+				t.Errorf("%+v: got %s", c, got)
+			}
+		}
+	})
+}
+
+// The expressions try to put the foreign key of one order around the note of another.
+func TestResponsesOfRandomObjectsWithForeignKeysHaveNoForeignNote(t *testing.T) {
+	t.Parallel()
+	w := worldOfTwoOwners(t, onPostgres)
+	w.createOrders()
+	w.exec("CREATE VIEW v AS SELECT o.*, note, jsonb_build_object('part', part, 'note', note) AS o FROM orders o JOIN parts ON id = part")
+	w.wantNoForeignNote(`(SELECT jsonb_agg(CASE WHEN num = 1 THEN o - 'note' ELSE o || '{"part": 1}' END) FROM v)`)
+	w.wantNoForeignNote("(SELECT jsonb_agg(s) FROM (SELECT part, note FROM v GROUP BY CUBE (part, note)) s)")
+	g := grammar{
+		"row":  {"p", "p", "p", "q"},
+		"key":  {"<row>.part", "<row>.part", "<row>.other", "1", "NULL"},
+		"leaf": {"jsonb_build_object('part', <key>, 'a', jsonb_build_object('note', <row>.note))", "to_jsonb(<row>)", "<row>.o"},
+		"rows": {
+			"<leaf>", "jsonb_build_object('part', <key>, 'a', <rows>)", "(<rows> || <rows>)", "(<rows> - 'part')",
+			"(<rows> || jsonb_build_object('part', <key>))", "coalesce(<rows> -> 'a', <rows>)", "(jsonb_build_array(<rows>, <rows>) -> 1)",
+			"jsonb_build_array(<rows>, <rows>)", "CASE WHEN p.num = 1 THEN <rows> ELSE <rows> END", "jsonb_strip_nulls(<rows>)",
+		},
+	}
+	const pairs = "SELECT jsonb_agg(<rows>) AS x FROM v p JOIN v q ON q.num <> p.num"
+	answered := 0
+	for seed := range testenv.Size(80, 4000) {
+		answered += w.compareNotes(afterRenaming+g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), pairs, 1+seed%4), nil)
+	}
+	w.wantSomeAnswered(answered)
 }
 
 func TestResponsesFollowForeignKeysOfEachUsualType(t *testing.T) {
@@ -75,6 +121,7 @@ func TestResponsesFollowForeignKeysOfEachUsualType(t *testing.T) {
 				CREATE VIEW v%[1]s AS SELECT num, part, note FROM o%[1]s LEFT JOIN %[1]s ON id = part`, table, c.key, c.reference, c.prefix))
 			w.serveToOwnTeam(table)
 			w.wantNotesOfOwnOrders("v" + table)
+			w.wantOwnNotes(w.inDialect("(SELECT <collect>(<object>('part', part, 'note', note)) FROM v" + table + ")"))
 			w.exec(fmt.Sprintf("CREATE VIEW i%[1]s AS SELECT part, coalesce(note, '') AS note FROM o%[1]s JOIN %[1]s ON id = part", table))
 			w.wantOwnNotes(w.inDialect(fmt.Sprintf(
 				"(SELECT <collect>(v.note) FROM o%[1]s o LEFT JOIN i%[1]s v ON v.part = o.part WHERE num IN (parts.id, 3))", table)))

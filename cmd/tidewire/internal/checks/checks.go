@@ -57,7 +57,7 @@ var list = []check{
 	{run: (*examination).cluster, needs: probe},
 	{run: (*examination).queries, needs: database},
 	{run: (*examination).referenceCollations, needs: database},
-	{run: (*examination).postgresReferenceCollations, needs: database},
+	{run: (*examination).postgresReferenceCollations, needs: database | onPostgres},
 	{run: (*examination).rowGuardKeys, needs: database},
 	{run: (*examination).rowGuardIdentities, needs: database},
 	{run: (*examination).documentPolicies, needs: database},

@@ -9,8 +9,9 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// looseReferencesSQL finds the foreign key columns under whose equality their key is not unique: one
-// with its own nondeterministic collation, and a char(n), to which PostgreSQL converts a varchar.
+// looseReferencesSQL finds the foreign key columns under whose equality their key is not unique.
+// One kind has its own nondeterministic collation. The other is a char(n), to which PostgreSQL
+// converts a varchar key.
 const looseReferencesSQL = `SELECT json_build_object(
 		'from', json_build_object('schema', fn.nspname, 'table', f.relname),
 		'to', json_build_object('schema', tn.nspname, 'table', t.relname),
@@ -34,7 +35,7 @@ type looseReference struct {
 
 // postgresReferenceCollations is [examination.referenceCollations] for PostgreSQL.
 func (x *examination) postgresReferenceCollations(ctx context.Context) {
-	if x.db.Engine() != row.PostgreSQL || len(x.cfg.Entities) == 0 {
+	if len(x.cfg.Entities) == 0 {
 		return
 	}
 	found, err := selectTexts(ctx, x.db, looseReferencesSQL)

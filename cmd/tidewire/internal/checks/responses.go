@@ -64,7 +64,7 @@ func (x *examination) untracedReturning(ctx context.Context, m config.Mutation, 
 	if names := x.restricted(ctx, m, untraced.Sent); names != "" {
 		x.warn(accesslint.CodeReturning, m.Name,
 			fmt.Sprintf("mutation %q: every caller gets its expression or view over %s, whatever the queries show them", m.Name, names),
-			"unless that is intended, return plain columns of the table, which the server filters")
+			"unless that is intended, return plain columns of the table, which the server filters, or make the view that they come from select the table's key")
 	}
 }
 
