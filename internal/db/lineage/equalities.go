@@ -86,9 +86,9 @@ func (s *Statement) noteConditions(b *block) {
 	where := joinCondition{b.fromAndWhere().after("where"), b.sources}
 	for _, condition := range append(b.joinConditions, where) {
 		for _, term := range conjunctsOf(condition.tokens) {
-			if operands := term.split("=", "=="); len(operands) == 2 {
-				s.noteComparison(b, valuesIn(operands[0]), valuesIn(operands[1]), condition.restricted)
-			}
+			left := term.before("=")
+			right := term.after("=").skipAny("=") // SQLite also has ==.
+			s.noteComparison(b, valuesIn(left), valuesIn(right), condition.restricted)
 		}
 	}
 }
