@@ -188,7 +188,7 @@ func TestPrintedTableRefersToACaseSensitiveKey(t *testing.T) {
 
 func TestDoctorCorrectsAReferenceThatMatchesAnotherSpellingOnPostgres(t *testing.T) {
 	t.Parallel()
-	db := newAppDB(t, testenv.Postgres(t), `CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+	db := newAppDB(t, testenv.Postgres(t), testenv.CreateNoCase+`
 		CREATE TABLE pages (id varchar(9) PRIMARY KEY, owner text, slug text COLLATE nocase UNIQUE);
 		CREATE TABLE notes (id int PRIMARY KEY, padded char(3) REFERENCES pages, "Folded" text COLLATE nocase,
 			exact text COLLATE "C" REFERENCES pages, slug text COLLATE nocase REFERENCES pages (slug));

@@ -133,13 +133,13 @@ func TestResponsesFollowForeignKeysOfEachUsualType(t *testing.T) {
 func TestResponsesIgnoreForeignKeysThatMatchAnotherSpelling(t *testing.T) {
 	withTwoOwners(t, func(t *testing.T, w *world) {
 		if w.kind == onPostgres {
-			w.exec("CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false)")
+			w.exec(testenv.CreateNoCase)
 		}
 		w.exec(`CREATE TABLE stock (id text PRIMARY KEY, team integer, note text); CREATE TABLE orders (part text COLLATE nocase);
-			INSERT INTO stock VALUES ('a', 1, 'ann-1'), ('A', 2, 'bob-2'); INSERT INTO orders VALUES ('A');
+			INSERT INTO stock VALUES ('a', 1, 'ann-1'), ('A', 2, 'bob-2'); INSERT INTO orders VALUES ('A'), ('a');
 			CREATE VIEW v AS SELECT part, note FROM orders JOIN stock ON part = id AND team = 1`)
 		w.serveToOwnTeam("stock")
-		if ann, _ := w.returningFromParts("(SELECT coalesce(note, '') FROM v)"); !strings.Contains(ann, "ann-1") {
+		if ann, _ := w.returningFromParts(w.inDialect("(SELECT <collect>(note) FROM v)")); !strings.Contains(ann, "ann-1") {
 			t.Errorf("got %s, want her note", ann)
 		}
 	})
