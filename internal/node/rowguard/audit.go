@@ -17,6 +17,9 @@ const (
 	refreshPause = 5 * time.Second
 	// auditRest is how many times as long as a scan took the next waits, except after a reset.
 	auditRest = 10
+	// interruptGrace is how long the short reads of an interrupted round may go on. Cancelling a
+	// read makes a pooler close its session, and the start of the feed can interrupt a round.
+	interruptGrace = 2 * time.Second
 )
 
 // audit keeps the records of one rule in step with the rows that the feed has not delivered. After
@@ -96,9 +99,24 @@ func (l *ledger) startRoundIfDue(ctx context.Context, rule *Rule, rounds *sync.W
 	if !l.isComparedLocked(rule) || !a.isDue() {
 		return
 	}
-	ctx, a.interrupt = context.WithCancel(ctx)
+	interruptible, interrupt := context.WithCancel(ctx)
+	a.interrupt = interrupt
 	round := &auditRound{ledger: l, audit: a, rule: rule, keeper: l.guards.opts.Keepers[rule.kind]}
-	rounds.Go(func() { round.end(ctx, round.run(ctx)) })
+	rounds.Go(func() {
+		graceful, cancel := withInterruptGrace(ctx, interruptible)
+		defer cancel()
+		round.end(interruptible, round.run(interruptible, graceful))
+	})
+}
+
+// withInterruptGrace returns a context that ends with the node's, or some time after the round's.
+func withInterruptGrace(node, round context.Context) (context.Context, context.CancelFunc) {
+	graceful, cancel := context.WithCancel(node)
+	context.AfterFunc(round, func() {
+		backoff.Sleep(graceful, interruptGrace)
+		cancel()
+	})
+	return graceful, cancel
 }
 
 // end schedules the next round.

@@ -33,11 +33,12 @@ type auditRound struct {
 	scanTime     time.Duration
 }
 
-func (r *auditRound) run(ctx context.Context) error {
-	if err := r.prepare(ctx); err != nil || r.basis == nil {
+// run uses graceful for the reads that precede its scan: see [interruptGrace].
+func (r *auditRound) run(ctx, graceful context.Context) error {
+	if err := r.prepare(graceful); err != nil || r.basis == nil {
 		return err
 	}
-	if err := r.passMoment(ctx); err != nil {
+	if err := r.passMoment(ctx, graceful); err != nil {
 		return err
 	}
 	r.takeWork()
@@ -68,16 +69,19 @@ func (r *auditRound) prepare(ctx context.Context) (err error) {
 }
 
 // passMoment chooses the moment of the next checkpoint, and waits until the feed is behind it.
-func (r *auditRound) passMoment(ctx context.Context) error {
+func (r *auditRound) passMoment(ctx, graceful context.Context) error {
 	g := r.guards
 	if g.WithoutFeed() {
 		return errNoFeed
 	}
-	err := r.readInTime(ctx, func(ctx context.Context, s feed.Snapshot) (err error) {
+	err := r.readInTime(graceful, func(ctx context.Context, s feed.Snapshot) (err error) {
 		r.next.Moment, err = rowscan.Now(ctx, s, r.basis.Table)
 		return err
 	})
 	if err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if err := g.Wait(ctx, g.Ticket()); err != nil {
