@@ -129,6 +129,12 @@ var sharedKinds = []sharedKind{
 			}
 		}
 	}},
+	// This precedes the document, whose touch could otherwise begin while the trigger is created.
+	{name: "newTrigger", run: func(_ *testing.T, d *database, _ *server, u *user) {
+		d.exec(onceTrigger("'app.late'"))
+		u.wantWrite("update", object{"id": 1}, ok)
+		u.wantWrite("update", object{"id": 2}, ok)
+	}},
 	{name: "document", run: func(t *testing.T, _ *database, s *server, _ *user) {
 		s.callDocument(t, "POST", "page.1/seed", "\x01\x01\x01\x00\x04\x01\x01t\x04seed\x00")
 		s.callDocument(t, "POST", "page.1", "\x01\x01\x02\x00\x04\x01\x01t\x04edit\x00")
@@ -142,11 +148,6 @@ var sharedKinds = []sharedKind{
 				t.Errorf("the owner seems unable to publish %s", table.Name)
 			}
 		}
-	}},
-	{name: "newTrigger", run: func(_ *testing.T, d *database, _ *server, u *user) {
-		d.exec(onceTrigger("'app.late'"))
-		u.wantWrite("update", object{"id": 1}, ok)
-		u.wantWrite("update", object{"id": 2}, ok)
 	}},
 	{name: "revokedGrant", run: func(_ *testing.T, d *database, _ *server, u *user) {
 		d.exec("REVOKE UPDATE ON docs FROM authenticated")
