@@ -323,6 +323,7 @@ func TestSQLOfTheDocumentationWorks(t *testing.T) {
 	sql += `CREATE TABLE "_LabelToPost" ("A" int NOT NULL, "B" int NOT NULL);
 		CREATE UNIQUE INDEX "_LabelToPost_AB_unique" ON "_LabelToPost" ("A", "B");`
 	sql += "CREATE TABLE pages (id bigint PRIMARY KEY);\n"
+	sql += "CREATE TABLE customers (id int PRIMARY KEY, name text); CREATE TABLE orders (customer_id int);\n"
 	for _, example := range in(t, "sql") {
 		sql += example.text + "\n"
 	}
