@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
@@ -13,11 +14,12 @@ import (
 
 // foreignKeysSQL selects a row for each column of each foreign key of some tables: the schema and
 // the name of the table, the key's id, the column, the schema, table and column that it refers to,
-// and whether the key is enforced. Its argument is a JSON array of pairs of schema and name.
+// whether the key is enforced, and the collations of the unique indexes on that column alone. Its
+// argument is a JSON array of pairs of schema and name.
 var foreignKeysSQL = map[row.Engine]string{
 	// A reference to a partitioned table has a child constraint for each partition.
 	row.PostgreSQL: `SELECT n.nspname, c.relname, k.oid, a.attname, fn.nspname, f.relname, fa.attname,
-			(k.convalidated AND NOT EXISTS (SELECT 1 FROM pg_trigger g WHERE g.tgconstraint = k.oid AND g.tgenabled = 'D'))::text
+			(k.convalidated AND NOT EXISTS (SELECT 1 FROM pg_trigger g WHERE g.tgconstraint = k.oid AND g.tgenabled = 'D'))::text, ''
 		FROM pg_constraint k
 		JOIN pg_class c ON c.oid = k.conrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 		JOIN pg_class f ON f.oid = k.confrelid JOIN pg_namespace fn ON fn.oid = f.relnamespace
@@ -29,11 +31,16 @@ var foreignKeysSQL = map[row.Engine]string{
 			FROM json_array_elements($1::json) AS w))
 		ORDER BY k.conrelid, k.conname, pair.position`,
 	// A reference may spell names in another case, or omit the columns of the primary key.
-	row.SQLite: `SELECT w.value ->> 0, w.value ->> 1, CAST(k.id AS TEXT), k."from", w.value ->> 0, f.name, fa.name, 'false'
+	row.SQLite: `SELECT w.value ->> 0, w.value ->> 1, CAST(k.id AS TEXT), k."from", w.value ->> 0, f.name, fa.name, 'false',
+			coalesce((SELECT group_concat(upper(c.coll)) FROM pragma_index_list(k."table") i, pragma_index_xinfo(i.name) c
+				WHERE i."unique" AND NOT i.partial AND c.key AND c.name = fa.name AND (SELECT count(*) FROM pragma_index_info(i.name)) = 1), '')
 		FROM json_each(?1) w, pragma_foreign_key_list(w.value ->> 1) k, pragma_table_list(k."table") f, pragma_table_info(k."table") fa
 		WHERE coalesce(fa.name = k."to" COLLATE NOCASE, fa.pk = k.seq + 1)
 		ORDER BY w.key, k.id, k.seq`,
 }
+
+// looseCollations are those of SQLite that take different texts for equal.
+var looseCollations = map[string]row.Collation{"NOCASE": row.NoCase, "RTRIM": row.RTrim}
 
 // foreignKeys returns the foreign keys that a table declares. The feed need not cover the table.
 // With a context of [feed.Prefetch], those of all its tables are read once.
@@ -59,7 +66,7 @@ func readForeignKeys(ctx context.Context, db feed.Database, tables []row.Name) (
 	}
 	text := row.Column{Type: row.Type{Kind: row.Text, Engine: db.Engine()}}
 	read := feed.Select{
-		Table: &row.Table{Name: tables[0], Engine: db.Engine(), Columns: slices.Repeat([]row.Column{text}, 8)},
+		Table: &row.Table{Name: tables[0], Engine: db.Engine(), Columns: slices.Repeat([]row.Column{text}, 9)},
 		SQL:   foreignKeysSQL[db.Engine()],
 		Args:  []any{string(names)},
 	}
@@ -81,6 +88,11 @@ func readForeignKeys(ctx context.Context, db feed.Database, tables []row.Name) (
 		key := &keys[table][len(keys[table])-1]
 		key.Columns = append(key.Columns, r[3].Text())
 		key.Targets = append(key.Targets, r[6].Text())
+		for name := range strings.SplitSeq(r[8].Text(), ",") {
+			if collation, isLoose := looseCollations[name]; isLoose {
+				key.UniqueUnder = append(key.UniqueUnder, collation)
+			}
+		}
 	}
 	return keys, nil
 }

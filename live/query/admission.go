@@ -162,11 +162,13 @@ func (c *compiler) pathCondition(t *row.Table, includes map[string]Include, path
 	}
 	c.admission.record = recordType{child, n.Entity}
 	for _, l := range n.Links {
-		parts = append(parts, name(child, l.Child)+" = outer."+name(t, l.Parent))
+		parts = append(parts, c.equalJoin(tableColumn{child, l.Child}, tableColumn{t, l.Parent}, name(child, l.Child), "outer."+name(t, l.Parent)))
 	}
 	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
-		parts = append(parts, fmt.Sprintf("EXISTS (SELECT 1 FROM %s j WHERE j.%s = %s.%s AND j.%s = outer.%s)",
-			m[1], m[2], junctionParent, name(t, n.junctionLink.Parent), m[3], name(child, n.junctionLink.Child)))
+		l := n.junctionLink
+		toParent := c.equalJoin(n.junctionParent, tableColumn{t, l.Parent}, "j."+m[2], junctionParent+"."+name(t, l.Parent))
+		toRelated := c.equalJoin(n.junctionRelated, tableColumn{child, l.Child}, "j."+m[3], "outer."+name(child, l.Child))
+		parts = append(parts, fmt.Sprintf("EXISTS (SELECT 1 FROM %s j WHERE %s AND %s)", m[1], toParent, toRelated))
 	}
 	rest, err := c.pathCondition(child, inc.Include, path[1:])
 	where := plans.Both(inc.Where+"\n", strings.Join(append(parts, rest), " AND "))

@@ -23,7 +23,7 @@ type Catalog struct {
 	Sets     map[string]Set
 	// Analyze describes a SELECT. It is nil if the database cannot.
 	Analyze func(sql string) (*sqlinfo.Select, error)
-	// ForeignKeys returns those that a table declares, for includes. Nil means that none has any.
+	// ForeignKeys returns those that a table declares. Nil means that none has any.
 	ForeignKeys func(row.Name) ([]sqlinfo.ForeignKey, error)
 
 	//lint:ignore U1000 plans.Of reaches it through a promoted method.
@@ -127,6 +127,9 @@ func (c *compiler) rule(o syntax.Operand, not bool) *node {
 	}
 	if o.Calls(plans.Unread) {
 		return c.unreadByRole(o)
+	}
+	if o.Calls(sameKeyCall) {
+		return c.sameKey(o, not)
 	}
 	r, ok := c.catalog.Rules[o.Text]
 	if o.Call == nil || !ok {

@@ -117,6 +117,7 @@ type node struct {
 	guard    *node  // in a guarded statement, the node is evaluated only where this holds
 	optional bool   // the list has the values of a watch, and allows every row if they are unknown
 	bytes    bool   // text is compared by its bytes, as in [row.OrderKey]
+	asKey    bool   // the equality is exact whatever the collation: see [compiler.joinsLoosely]
 	ofInput  bool   // in an admission, this IS NOT NULL stands for the comparison with an input
 	role     string // of a constant: in a statement it holds only under this role
 	// clock is set if col2 is the clock and [Sets] can decide the leaf. Such a leaf is exact only

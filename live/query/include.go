@@ -98,6 +98,7 @@ func (c *compiler) include(name string, inc Include) (n *Nested, err error) {
 	if err := cmp.Or(n.show(&def, entity, table, inc.Columns, column), c.relate(n, inc, table)); err != nil {
 		return nil, err
 	}
+	c.notePaddedReferences(n, table)
 	if c.inherits(n, entity.Visible, table) {
 		n.inherited = true
 		def.EntityVisible = ""
@@ -151,16 +152,27 @@ func (n *Nested) show(def *Definition, entity Visibility, t *row.Table, columns 
 	return nil
 }
 
-// join returns the condition that relates a row to one parent (=), or to any of several (IN).
+// joinOf returns the condition that relates a row to one parent (=), or to any of several (IN).
 // Without an operator, it is what a row needs to be related to a parent at all.
-func (n *Nested) join(inc Include, child *row.Table, operator string) string {
-	param := func(col int) string { return " " + operator + " $" + parentPrefix + "_" + strconv.Itoa(col) }
+func (c *compiler) joinOf(n *Nested, inc Include, child *row.Table, operator string) string {
+	toParent := func(own tableColumn, name string, col int) string {
+		parent := tableColumn{n.parent.Table, col}
+		param := "$" + parentPrefix + "_" + strconv.Itoa(col)
+		// A parameter has no collation of its own. The condition for several parents only narrows
+		// the inner rows, so it may match more.
+		if operator != "=" || !own.ignoresSpelling() {
+			return name + " " + operator + " " + param
+		}
+		return c.equalJoin(own, parent, name, param)
+	}
 	var parts []string
 	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
-		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s%s)", sqltext.Quote(child.Columns[n.junctionLink.Child].Name), m[3], m[1], m[2], param(n.junctionLink.Parent)))
+		related := sqltext.Quote(child.Columns[n.junctionLink.Child].Name)
+		ofParent := toParent(n.junctionParent, "j."+m[2], n.junctionLink.Parent)
+		parts = append(parts, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE %s)", related, m[3], m[1], ofParent))
 	}
 	for _, l := range n.Links {
-		parts = append(parts, sqltext.Quote(child.Columns[l.Child].Name)+param(l.Parent))
+		parts = append(parts, toParent(tableColumn{child, l.Child}, sqltext.Quote(child.Columns[l.Child].Name), l.Parent))
 	}
 	if operator == "" {
 		parts = nil
@@ -176,7 +188,7 @@ func (c *compiler) compileNested(n *Nested, def Definition, inc Include, table *
 	compile := func(def Definition, operator string) (*compiler, error) {
 		def.Input = c.q.Definition.Input
 		q := &Query{Definition: def, Table: table, params: c.q.params, tests: c.q.tests, sparse: true}
-		inner := &compiler{q: q, catalog: c.catalog, root: cmp.Or(c.root, c.q), nested: n, level: c.level + 1, join: n.join(inc, table, operator)}
+		inner := &compiler{q: q, catalog: c.catalog, root: cmp.Or(c.root, c.q), nested: n, level: c.level + 1, join: c.joinOf(n, inc, table, operator)}
 		inner.repeats = operator == ""
 		err := inner.compile()
 		c.q.params, c.q.tests = q.params, q.tests

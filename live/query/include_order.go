@@ -143,11 +143,12 @@ func (c *compiler) correlated(key includeKey) string {
 	}
 	var conditions []string
 	for _, l := range n.Links {
-		conditions = append(conditions, own(l.Child)+" = "+ofParent(l.Parent))
+		conditions = append(conditions, c.equalJoin(tableColumn{related, l.Child}, tableColumn{c.q.Table, l.Parent}, own(l.Child), ofParent(l.Parent)))
 	}
 	if m := throughSyntax.FindStringSubmatch(inc.Through); m != nil {
-		conditions = append(conditions, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE j.%s = %s)",
-			own(n.junctionLink.Child), m[3], m[1], m[2], ofParent(n.junctionLink.Parent)))
+		key := n.junctionLink.Parent
+		toParent := c.equalJoin(n.junctionParent, tableColumn{c.q.Table, key}, "j."+m[2], ofParent(key))
+		conditions = append(conditions, fmt.Sprintf("%s IN (SELECT j.%s FROM %s j WHERE %s)", own(n.junctionLink.Child), m[3], m[1], toParent))
 	}
 	if strings.TrimSpace(inc.Where) != "" {
 		conditions = append(conditions, "("+inc.Where+"\n)") // it may end in a comment

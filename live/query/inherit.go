@@ -39,11 +39,12 @@ func (c *compiler) inherits(n *Nested, visible string, child *row.Table) bool {
 	return ok && slices.Contains(n.Links, Link{findColumn(child, column), n.parent.Table.Key[0]})
 }
 
-// markJunction notes in a parsed join whether its junction inherits its rule. The junction is the
-// first subquery of a join.
+// markJunction notes in a parsed join which subquery reads its junction, and whether that inherits
+// its rule. The junction is the first subquery of a join.
 func (n *Nested) markJunction(join syntax.Expr) {
-	if subqueries := syntax.All[*syntax.Selection](join); n.junctionInherited && len(subqueries) > 0 {
-		subqueries[0].From[0].Inherited = true
+	if subqueries := syntax.All[*syntax.Selection](join); n.Through && len(subqueries) > 0 {
+		subqueries[0].OfJunction = true
+		subqueries[0].From[0].Inherited = n.junctionInherited
 	}
 }
 

@@ -163,8 +163,12 @@ func (q *Query) ordering(keys []row.OrderKey) *Ordering {
 }
 
 func (q *Query) tree(n *node) *PredicateNode {
+	kids := withoutExactJoins(n.kids)
+	if len(kids) == 1 && len(n.kids) > 1 {
+		return q.tree(kids[0])
+	}
 	out := &PredicateNode{Op: opNames[n.op], Escape: n.escape, Fold: n.fold}
-	for _, kid := range n.kids {
+	for _, kid := range kids {
 		out.Args = append(out.Args, q.tree(kid))
 	}
 	if !n.leaf() {

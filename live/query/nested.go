@@ -40,11 +40,16 @@ type Nested struct {
 
 	parent, all  *Query
 	junctionLink Link // the columns whose values the junction table of Through holds
-	inherited    bool // the join takes the place of the entity's rule, which says no more
+	// junctionParent and junctionRelated are the columns of that table which hold them.
+	junctionParent, junctionRelated tableColumn
+
+	inherited bool // the join takes the place of the entity's rule, which says no more
 	// junctionInherited is the same for the entity that Through names with VISIBLE.
 	junctionInherited bool
 	// unpadded has the text keys of the parent that a char(n) refers to: see [Nested.joinedValue].
 	unpadded row.Mask
+	// padded has the char(n) columns of the parent that refer to a text key.
+	padded row.Mask
 
 	//lint:ignore U1000 plans.Of reaches it through a promoted method.
 	includePlan
@@ -87,7 +92,7 @@ func (n *Nested) BindAll(root *Bound, parents []row.Row) (*Bound, error) {
 	b, err := n.all.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte {
 		text = append(text, '[')
 		for i, parent := range parents {
-			text = row.AppendJSON(append(text, ","[:min(i, 1)]...), t, parent[col])
+			text = row.AppendJSON(append(text, ","[:min(i, 1)]...), t, n.joinedValue(parent, col))
 		}
 		return append(text, ']')
 	}))

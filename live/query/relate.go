@@ -93,13 +93,15 @@ func (c *compiler) relateThrough(n *Nested, through string, child *row.Table) er
 		column string
 		table  *row.Table
 		target *int
-	}{{m[2], parent, &n.junctionLink.Parent}, {m[3], child, &n.junctionLink.Child}} {
+		holder *tableColumn
+	}{{m[2], parent, &n.junctionLink.Parent, &n.junctionParent}, {m[3], child, &n.junctionLink.Child, &n.junctionRelated}} {
 		name := strings.Trim(side.column, `"`)
 		i := findColumn(junction, syntax.Operand{Text: name, Bare: name == side.column})
 		if i < 0 {
 			return errors.New(noColumn(junction, name))
 		}
 		name = junction.Columns[i].Name
+		*side.holder = tableColumn{junction, i}
 		pairs, _, err := c.reference(junction, name, side.table)
 		if err != nil {
 			return fmt.Errorf("through names the parent's column first: %w", errors.Unwrap(err))

@@ -433,6 +433,10 @@ func (w *writer) leaf(n *node) {
 // member writes the column of a leaf. If its affinity or collation must not apply but would make a
 // difference, member writes an expression instead, which no index serves.
 func (w *writer) member(n *node) {
+	if n.asKey {
+		w.exactColumn(n.col)
+		return
+	}
 	affinity, collation := n.stripped(w.q.terms[n.col].Type)
 	if affinity {
 		w.text("+")

@@ -163,6 +163,9 @@ func (c *compiler) quantified(t syntax.Test, not bool) *node {
 			if s.ByKey {
 				c.linkByExactKey(n.sub)
 			}
+			if s.OfJunction || s.ByKey && !c.listsDenials() {
+				c.linkAsDeclared(n.sub.link)
+			}
 		}
 		// A client cannot tell which of its records are writable.
 		if c.part == "where" && c.depth == 0 && len(s.From) == 1 && !s.From[0].Writable {
@@ -183,7 +186,7 @@ func (c *compiler) quantified(t syntax.Test, not bool) *node {
 }
 
 // linkByExactKey makes IN VISIBLE and IN WRITABLE ask about one record where several share a key.
-// Another column than that key keeps its own collation, as in SQL. A value still matches every
+// Another column than that key is left to [compiler.linkAsDeclared]. A value still matches every
 // spelling in a list that denies access.
 func (c *compiler) linkByExactKey(sub *subquery) {
 	link, table := sub.link, sub.sources[0].table
@@ -229,6 +232,9 @@ func (w *writer) quantified(n *node) {
 		return
 	case link == nil:
 		w.text(not, "EXISTS ")
+	case link.asKey:
+		w.inExactly(n)
+		return
 	case link.col2 >= 0:
 		w.key(row.OrderKey{Column: link.col, Bytes: link.bytes})
 		w.text(" ", not, "IN ")

@@ -24,7 +24,7 @@ func (c *compiler) planUpkeep(n *Nested, inc Include, each *compiler, unjoined *
 	plan.Inherited = n.inherited
 	plan.ParentColumns = make([]row.Column, len(n.parent.Table.Columns))
 	for _, l := range n.Links {
-		if comparesAlike(n.Query.Table.Columns[l.Child].Type, n.parent.Table.Columns[l.Parent].Type) {
+		if c.linksByValue(tableColumn{n.Query.Table, l.Child}, tableColumn{n.parent.Table, l.Parent}) {
 			plan.Comparable = append(plan.Comparable, plans.Link(l))
 		}
 	}
@@ -78,8 +78,8 @@ func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nes
 	if !n.junctionInherited && strings.TrimSpace(c.junctionRule(m[1], table)) != "" {
 		return nil
 	}
-	decidable := comparesAlike(table.Columns[toParent.Child].Type, parent.Columns[toParent.Parent].Type) &&
-		comparesAlike(table.Columns[toRelated].Type, related.Columns[n.junctionLink.Child].Type)
+	decidable := c.linksByValue(n.junctionParent, tableColumn{parent, toParent.Parent}) &&
+		c.linksByValue(n.junctionRelated, tableColumn{related, n.junctionLink.Child})
 	if !decidable || exactkey.Of(related).Any() {
 		return nil
 	}

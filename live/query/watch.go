@@ -192,7 +192,7 @@ func pinned(n *node, col int, all bool) bool {
 
 // joins reports whether a leaf equates two columns whose values compare alike.
 func (q *Query) joins(n *node) bool {
-	if n.op != opEq || n.col2 < 0 || !n.exact || n.bare {
+	if n.op != opEq || n.col2 < 0 || !n.exact || n.bare || n.asKey {
 		return false
 	}
 	a, b := q.terms[n.col].Type, q.terms[n.col2].Type
@@ -249,7 +249,7 @@ func (q *Query) localLeaf(s *source, f *node, known map[int]int) *node {
 			continue
 		}
 		local, ok := known[*col]
-		transfers := (f.op == opEq || f.op == opIn) && f.col2 < 0 && f.exact && !f.bare
+		transfers := (f.op == opEq || f.op == opIn) && f.col2 < 0 && f.exact && !f.bare && !f.asKey
 		if !ok || q.terms[*col].source != s && !transfers {
 			return nil
 		}

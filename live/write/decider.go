@@ -70,8 +70,9 @@ type declaredQuestion struct {
 	limited  []plans.Read     // see [declaredQuestion.noteLimits]
 	accesses []sqlinfo.Access // those of an admitted query to which the grants of the role apply
 
-	tables    sync.Map // row.Name to *row.Table
-	decisions sync.Map // secure.View to *decision
+	tables      sync.Map // row.Name to *row.Table
+	foreignKeys sync.Map // row.Name to []sqlinfo.ForeignKey
+	decisions   sync.Map // secure.View to *decision
 }
 
 // decision is a question as it is asked for some actors.
@@ -153,7 +154,7 @@ func (dq *declaredQuestion) describing(ctx context.Context, db feed.Database, c 
 		dq.tables.Store(name, t)
 		return t, nil
 	}
-	return c
+	return keepingForeignKeys(ctx, c, &dq.foreignKeys)
 }
 
 // compile compiles the question without policies, and notes the plans that it needs.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
@@ -100,6 +101,7 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 		}
 		return tables[name], err
 	}
+	catalog = keepingForeignKeys(ctx, catalog, new(sync.Map))
 	if analyze := catalog.Analyze; analyze != nil {
 		catalog.Analyze = func(sql string) (*sqlinfo.Select, error) {
 			p.analyzedAt = time.Now()

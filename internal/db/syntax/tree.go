@@ -91,6 +91,8 @@ type Selection struct {
 	Where     Expr // nil if there is none
 	ByKey     bool // selects the primary key: IN VISIBLE entity
 	Pos       int
+	// OfJunction is set by the compiler on the subquery that it has written for a through.
+	OfJunction bool
 }
 
 // FromItem is a table or an entity in FROM.

@@ -289,9 +289,18 @@ func (o *oracleSQL) visible(entity string) string {
 
 // expand replaces each VISIBLE by a subquery.
 func (o *oracleSQL) expand(rule string) string {
+	rule = strings.ReplaceAll(rule, " IN VISIBLE", o.joinCollation()+" IN VISIBLE")
 	return visibleCall.ReplaceAllStringFunc(rule, func(call string) string {
 		return "(SELECT id" + o.visible(strings.TrimPrefix(call, "VISIBLE ")) + ")"
 	})
+}
+
+// joinCollation follows the left side of a comparison between a reference and its key.
+func (o *oracleSQL) joinCollation() string {
+	if o.joinsExactly {
+		return " COLLATE BINARY"
+	}
+	return ""
 }
 
 var bareTable = regexp.MustCompile(` FROM \w+ WHERE`)
@@ -361,6 +370,7 @@ func shownColumns(table string, chosen []string) []string {
 func (o *oracleSQL) related(parent, parentTable string, inc query.Include) string {
 	kind, table, _ := inc.Target()
 	var link string
+	equals := o.joinCollation() + " = "
 	switch {
 	case inc.Through != "":
 		j := junctions[[2]string{parentTable, table}]
@@ -368,13 +378,13 @@ func (o *oracleSQL) related(parent, parentTable string, inc query.Include) strin
 		if o.filtersTables || strings.HasPrefix(inc.Through, "VISIBLE ") {
 			links = o.visible(j[0])
 		}
-		link = "id IN (SELECT " + j[2] + links + " AND " + j[1] + " = parent.id)"
+		link = "id" + o.joinCollation() + " IN (SELECT " + j[2] + links + " AND " + j[1] + equals + "parent.id)"
 	case inc.On != nil:
-		link = slices.Collect(maps.Keys(inc.On))[0] + " = parent.id"
+		link = slices.Collect(maps.Keys(inc.On))[0] + equals + "parent.id"
 	case kind == "one":
-		link = "id = parent." + inc.By
+		link = "id" + equals + "parent." + inc.By
 	default:
-		link = inc.By + " = parent.id"
+		link = inc.By + equals + "parent.id"
 	}
 	return o.visible(table) + strings.ReplaceAll(" AND "+link+" AND "+o.where(inc.Where), "parent.", parent+".")
 }

@@ -27,6 +27,10 @@ type workspace struct {
 	// sharesKeys means that ids are texts such as '1' and '1 ', which only primary keys tell apart.
 	// It leaves out people, because a group of such ids has no defined spelling.
 	sharesKeys bool
+	// hasExactKeys changes that, so that only the references ignore the padding.
+	hasExactKeys bool
+	// joinsExactly means that such ids have foreign keys, which includes and IN VISIBLE follow.
+	joinsExactly bool
 	// stamp counts the statements that write. Each stores it in the column v of its rows.
 	stamp  int
 	issues int // that newIssue has made
@@ -86,6 +90,10 @@ func (w *workspace) generate() {
 	r, engine := w.Rand, w.engine
 	w.chooseRules()
 	constrained := pick(r, 0, 50, 100) // the percentage of references that have a foreign key
+	if w.sharesKeys && constrained > 0 {
+		constrained = 100
+		w.joinsExactly = true
+	}
 	full := pick(r, 0, 50, 100)
 	tables := slices.Concat(entityTables, junctionTables)
 	var afterwards []string
@@ -168,7 +176,11 @@ func (w *workspace) createTable(table string, constrained int) (afterwards []str
 	if w.engine == row.PostgreSQL {
 		collation = `"und-x-icu"` // only the database knows this order
 	}
-	parts := []string{"id " + w.idType(table) + " NOT NULL, v integer NOT NULL, title text COLLATE " + collation + ", points integer, big bigint, amount numeric, body text"}
+	keyType := w.idType(table)
+	if w.hasExactKeys {
+		keyType = strings.TrimSuffix(keyType, " COLLATE RTRIM")
+	}
+	parts := []string{"id " + keyType + " NOT NULL, v integer NOT NULL, title text COLLATE " + collation + ", points integer, big bigint, amount numeric, body text"}
 	key := "id"
 	refs := referencesOf(table)
 	junction := slices.Contains(junctionTables, table)
@@ -199,6 +211,9 @@ func (w *workspace) createTable(table string, constrained int) (afterwards []str
 		}
 		parts = append(parts, column)
 		afterwards = append(afterwards, fmt.Sprintf("CREATE INDEX %s_%s ON %[1]s (%[2]s)", table, ref.column))
+		if w.joinsExactly { // Without it, the oracle's own statements take minutes.
+			afterwards = append(afterwards, fmt.Sprintf("CREATE INDEX %s_%s_exact ON %[1]s (%[2]s COLLATE BINARY)", table, ref.column))
+		}
 	}
 	w.setup = append(w.setup, fmt.Sprintf("CREATE TABLE %s (%s, PRIMARY KEY (%s))", table, strings.Join(parts, ", "), key))
 	return afterwards

@@ -105,10 +105,11 @@ func TestSearchTellsRowsWithASharedKeyApart(t *testing.T) {
 	e.want(e.open("find", `{"q": "upper"}`, 1), "A B")
 }
 
+// No foreign key is declared, so a reference matches every spelling.
 func TestIncludesFindAllRowsWithASharedKey(t *testing.T) {
 	db, e := openSharedKeys(t)
 	db.exec(`CREATE TABLE shops (id integer PRIMARY KEY);
-		CREATE TABLE offers (id integer PRIMARY KEY, shop integer, stock text COLLATE NOCASE REFERENCES stock);
+		CREATE TABLE offers (id integer PRIMARY KEY, shop integer, stock text COLLATE NOCASE);
 		INSERT INTO shops VALUES (1), (2); INSERT INTO offers VALUES (1, 1, 'a'), (2, 1, 'B')`)
 	through := query.Include{Many: "stock", Through: "offers (shop, stock)"}
 	check(t, e.DeclareEntity(live.Entity{Name: "shop", From: "shops"}), e.DeclareEntity(live.Entity{Name: "offer", From: "offers"}),
