@@ -7,9 +7,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/tidewire/tidewire/live/internal/plans"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // auditRounds is the number of audits within which every result is read.
@@ -72,14 +69,14 @@ func (e *Engine) auditedEnough(began time.Time) bool {
 	return auditRestFactor*time.Since(began) > e.opts.Audit
 }
 
-// checkForeignKeys has the tables described again whose includes rely on a foreign key. The feed
-// does not report that one was dropped.
+// checkForeignKeys has the tables described again whose queries rely on foreign keys. The feed
+// does not report that one was added or dropped.
 func (e *Engine) checkForeignKeys() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for tp := range e.declared.allLocked {
 		p := tp.plan.Load()
-		if p != nil && slices.ContainsFunc(p.q.AllNested(), func(n *query.Nested) bool { return plans.Of(n).Owned }) {
+		if p != nil && p.reliesOnForeignKeys() {
 			e.checkTable(p.table)
 		}
 	}

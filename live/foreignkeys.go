@@ -4,11 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -124,4 +127,24 @@ func (r *resolved) recordForeignKeys(shared map[row.Name][]sqlinfo.ForeignKey, u
 		return shared[table], nil
 	}
 	return func() { stopped = true }
+}
+
+// reliesOnForeignKeys reports whether a plan may be wrong once a foreign key is added or dropped.
+// An include can presume that a new row has no children, and a foreign key decides how a column
+// that ignores case or padding is joined.
+func (p *plan) reliesOnForeignKeys() bool {
+	if slices.ContainsFunc(p.q.AllNested(), func(n *query.Nested) bool { return plans.Of(n).Owned }) {
+		return true
+	}
+	if p.catalog == nil || len(p.catalog.foreignKeys) == 0 {
+		return false
+	}
+	return hasLooseColumn(p.q.Table) || slices.ContainsFunc(slices.Collect(maps.Values(p.catalog.tables)), hasLooseColumn)
+}
+
+// hasLooseColumn reports whether a table, which may be nil, takes different texts for equal.
+func hasLooseColumn(t *row.Table) bool {
+	return t != nil && slices.ContainsFunc(t.Columns, func(c row.Column) bool {
+		return c.Type.Collation == row.NoCase || c.Type.Collation == row.RTrim || c.Type.Collation == row.Custom
+	})
 }

@@ -65,14 +65,16 @@ type plan struct {
 	// secured are the entities with row-level security that it writes or that its rules read.
 	secured []string
 	allowed map[string]rolePlan // by the roles that a claim may choose
-	// analyzedAt is when the SQL of the sets in its rules was analyzed. It is zero without sets.
-	analyzedAt time.Time
+	// analyzedAt is when its rules read the views of a set, or the collations of another table with
+	// a text key. keysReadAt is when they read foreign keys. Each is zero if they read none.
+	analyzedAt, keysReadAt time.Time
 }
 
-// mayHaveOldViews reports whether the rules are due to be compiled again. They have a copy of each
-// view that their sets read, and nothing reports that a view was replaced.
-func (p *plan) mayHaveOldViews() bool {
-	return !p.analyzedAt.IsZero() && time.Since(p.analyzedAt) >= timing.Analysis.Duration()
+// mayHaveOldRules reports whether the rules are due to be compiled again. Nothing reports that a
+// view was replaced, or that a foreign key or another table has changed.
+func (p *plan) mayHaveOldRules() bool {
+	isOlder := func(at time.Time, d *timing.Deadline) bool { return !at.IsZero() && time.Since(at) >= d.Duration() }
+	return isOlder(p.analyzedAt, timing.Analysis) || isOlder(p.keysReadAt, timing.ForeignKeys)
 }
 
 // set is a column that the write sets.

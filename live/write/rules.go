@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
@@ -96,12 +95,15 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 	catalog.Table = func(name row.Name) (_ *row.Table, err error) {
 		if tables[name] == nil {
 			if tables[name], err = w.db.Table(ctx, name); err != nil {
-				err = catalogError(ctx, err)
+				return nil, catalogError(ctx, err)
+			}
+			if hasTextKey(tables[name]) { // A migration can make a reference to it ignore case.
+				p.analyzedAt = time.Now()
 			}
 		}
-		return tables[name], err
+		return tables[name], nil
 	}
-	catalog = keepingForeignKeys(ctx, catalog, new(sync.Map))
+	catalog = p.notingForeignKeys(ctx, catalog)
 	if analyze := catalog.Analyze; analyze != nil {
 		catalog.Analyze = func(sql string) (*sqlinfo.Select, error) {
 			p.analyzedAt = time.Now()

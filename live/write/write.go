@@ -200,7 +200,7 @@ func (w *Write) Prepare(ctx context.Context) error {
 		return err
 	}
 	schema, ran := w.schema.Load().(string)
-	if p := w.plan.Load(); p != nil && p.schema == schema && p.policies == policies && !p.mayHaveOldViews() {
+	if p := w.plan.Load(); p != nil && p.schema == schema && p.policies == policies && !p.mayHaveOldRules() {
 		return nil
 	}
 	if policies, err = w.withUpdatePlans(ctx, policies); err != nil {

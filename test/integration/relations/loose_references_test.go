@@ -3,6 +3,7 @@ package relations_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
@@ -160,5 +161,29 @@ func TestAMisspelledReferenceKeepsItsRowIfTheSchemaSaysSo(t *testing.T) {
 			check(t, e.DeclareEntity(live.Entity{Name: "page", From: "page"}), e.DeclareEntity(live.Entity{Name: "note", From: "note", Visible: c.rule}))
 			e.want(must(e.try(query.Definition{Entity: "note"}, "")), c.want)
 		})
+	}
+}
+
+func TestARuleFollowsANewForeignKeyOfALooseReference(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t, testenv.Postgres(t))
+	db.exec(`CREATE TABLE page (id integer, code varchar(9) PRIMARY KEY); CREATE TABLE note (id integer PRIMARY KEY, page char(3));
+		INSERT INTO page VALUES (1, 'a'), (2, 'a '); INSERT INTO note VALUES (5, 'a'), (6, 'a')`)
+	e := &engine{t: t, Engine: run(t, live.Options{Database: db.Database, Audit: 50 * time.Millisecond})}
+	check(t, e.DeclareEntity(live.Entity{Name: "page", From: "page", Visible: "id = $actor.id"}),
+		e.DeclareEntity(live.Entity{Name: "note", From: "note", Visible: "page IN VISIBLE page"}),
+		e.DeclareOver("note", query.Definition{Name: "list"}, nil),
+		e.Declare(query.Definition{Name: "sql", SQL: "SELECT id FROM note", Key: []string{"id"}}))
+	for _, name := range []string{"list", "sql"} {
+		e.want(e.open(name, "", 2), "5 6")
+	}
+	db.exec("ALTER TABLE note ADD FOREIGN KEY (page) REFERENCES page")
+	for _, name := range []string{"list", "sql"} {
+		testenv.Eventually(t, "an empty "+name, func() bool {
+			en := e.open(name, "", 2)
+			defer en.Release()
+			return idsOf(en) == ""
+		})
+		e.want(e.open(name, "", 1), "5 6")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -62,5 +63,42 @@ func TestResponsesFollowTheForeignKeyOfALooseReference(t *testing.T) {
 				t.Errorf("%+v: %s got %s, want the notes %s", inc, user, got, want)
 			}
 		}
+	}
+}
+
+// This test is not parallel, because it changes deadlines of the whole process.
+func TestWriteRulesFollowMigrationsOfALooseReference(t *testing.T) {
+	const pages = "CREATE TABLE pages (id varchar(9) PRIMARY KEY, team int); INSERT INTO pages VALUES ('a', 2); CREATE TABLE marks (id integer PRIMARY KEY, remark int);"
+	for name, c := range map[string]struct {
+		kind, schema, migration string
+		deadline                *timing.Deadline
+	}{
+		"a dropped index": {
+			onSQLite, `CREATE TABLE remarks (id integer PRIMARY KEY, page text COLLATE RTRIM REFERENCES pages);
+				CREATE UNIQUE INDEX one ON pages (id COLLATE RTRIM)`, "DROP INDEX one", timing.ForeignKeys,
+		},
+		"a new foreign key": {
+			onPostgres, "CREATE TABLE remarks (id integer PRIMARY KEY, page char(3))",
+			"ALTER TABLE remarks ADD FOREIGN KEY (page) REFERENCES pages", timing.ForeignKeys,
+		},
+		"a new collation": {
+			onSQLite, "CREATE TABLE remarks (id integer PRIMARY KEY, page text REFERENCES pages)",
+			"DROP TABLE remarks; CREATE TABLE remarks (id integer PRIMARY KEY, page text COLLATE RTRIM REFERENCES pages)", timing.Analysis,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := worldOfTwoOwners(t, c.kind)
+			w.exec(pages + c.schema)
+			check(w.node.Entity(tidewire.Entity{Name: "page", From: "pages", Visible: inOwnTeam}))
+			check(w.node.Entity(tidewire.Entity{Name: "remark", From: "remarks", Visible: "page IN VISIBLE page"}))
+			check(w.node.Entity(tidewire.Entity{Name: "mark", From: "marks", Write: "remark IN VISIBLE remark", Writable: []string{"remark"}}))
+			mark := w.declare(tidewire.Write{Entity: "mark", Insert: object{"id": "$id", "remark": 1}})
+			w.wantVerdict("bob", mark, object{"id": 1}, "WRITE_FORBIDDEN")
+
+			w.exec(c.migration + "; INSERT INTO pages VALUES ('a ', 1); INSERT INTO remarks VALUES (1, 'a')")
+			defer c.deadline.Extend(-c.deadline.Duration())()
+			w.wantVerdict("ann", mark, object{"id": 2}, "WRITE_FORBIDDEN")
+			w.wantVerdict("bob", mark, object{"id": 3}, "ok")
+		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 // looseCollations are those under which SQLite takes different texts for equal.
 var looseCollations = map[row.Collation]string{row.NoCase: "NOCASE", row.RTrim: "RTRIM"}
 
-const mixedUpKeys = "so your own conditions and triggers can mix up keys that differ only in spelling, and the data of their users"
+const mixedUpKeys = "so your own conditions and triggers can give one user the rows of another, whose key differs only in case or trailing spaces"
 
 // uniqueUnderSQL finds an index by which at most one row of a table matches a reference. Its second
 // argument maps the referenced columns to their loose collations in the reference, or to "".
@@ -95,6 +95,6 @@ func (x *examination) referenceCollation(ctx context.Context, from, to *row.Tabl
 	x.warn("REFERENCE_COLLATION", subject,
 		fmt.Sprintf("%s can match several rows of %s under %s, %s", subject, to.Table, loose[0], mixedUpKeys),
 		fmt.Sprintf(`give %s the collation of the key, as "References that ignore case" in docs/operations/sqlite.md describes; `+
-			"PRAGMA foreign_key_check lists the rows that belong to no row until their spelling is corrected", strings.Join(columns, " and ")))
+			"PRAGMA foreign_key_check lists the rows whose value is misspelled", strings.Join(columns, " and ")))
 	return nil
 }
