@@ -490,7 +490,7 @@ func TestKeysOutliveTheirEntries(t *testing.T) {
 func TestStoresOfAClusterAreOne(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	servers := testenv.JetStreamCluster(t)
+	servers := electedCluster(t)
 	var stores []stream.Store
 	for i := range servers {
 		stores = append(stores, open(t, nats.Options{URL: url(servers[i]) + "," + url(servers[(i+1)%3]), Timeout: 4 * time.Second}))
@@ -583,7 +583,7 @@ func TestStoresFarFromTheirServerAreOne(t *testing.T) {
 func TestStoresAtManyServersAreOne(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	servers := testenv.JetStreamCluster(t)
+	servers := electedCluster(t)
 	streamtest.RunShared(t, func(t *testing.T) streamtest.Shared {
 		prefix, n := "p"+stream.NewEpoch(), 0
 		return streamtest.Shared{Open: func() stream.Store {
