@@ -19,8 +19,6 @@ var record = flag.Bool("record", false, "write the archives and recordings that 
 
 var quiet = slog.New(slog.DiscardHandler)
 
-//testenv:norace These tests compare formats, mostly through a separate process.
-
 func TestMain(m *testing.M) {
 	if testenv.SkipsPackage(testenv.Neighbours) {
 		return
@@ -31,6 +29,7 @@ func TestMain(m *testing.M) {
 }
 
 // eachRelease runs a test for each release. prefix starts the names of the release's archives.
+// dc46299f writes these formats as bb17bb23 does, so it has no archives of them.
 func eachRelease(t *testing.T, test func(t *testing.T, prefix string)) {
 	t.Run("c5631c8", func(t *testing.T) { test(t, "") })
 	t.Run("e2545df", func(t *testing.T) { test(t, "e2545df/") })

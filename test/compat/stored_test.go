@@ -42,6 +42,7 @@ type storedFolder string
 const (
 	firstFormats storedFolder = "testdata/084b307f/stored"
 	laterFormats storedFolder = "testdata/bb17bb23/stored"
+	rowFormats   storedFolder = "testdata/dc46299f/stored"
 )
 
 func (f storedFolder) read(t *testing.T, name string) string {

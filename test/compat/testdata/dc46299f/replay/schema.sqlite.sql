@@ -1,0 +1,3 @@
+CREATE TABLE edits (
+  id INTEGER PRIMARY KEY, card_id INTEGER NOT NULL REFERENCES cards ON DELETE CASCADE, data BLOB NOT NULL);
+CREATE INDEX edits_card ON edits (card_id);
