@@ -17,6 +17,7 @@ const RELAYS = {
   e2545df: 'e2545df/relay.js',
   '084b307f': '084b307f/relay.js',
   bb17bb23: 'bb17bb23/relay.js',
+  dc46299f: 'dc46299f/relay.js',
 }
 const fixtures = new Map<string, Fixture>()
 let tab: Tab
@@ -75,7 +76,8 @@ describe.each(Object.keys(RELAYS))('the client of %s', (release) => {
     },
   )
 
-  it.each(['indexeddb', 'custom'])(
+  // released-device.test.ts opens what dc46299f has written to IndexedDB.
+  it.each(release === 'dc46299f' ? ['custom'] : ['indexeddb', 'custom'])(
     'rows, pending and failed writes stored by the released client open whole: %s',
     async (storage) => {
       await tab.goto(`${origin()}/?released=${release}&${storage}`)

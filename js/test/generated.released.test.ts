@@ -10,6 +10,9 @@ import * as local from '../testdata/084b307f/generated/types-local.gen.js'
 import * as bb17bb23 from '../testdata/bb17bb23/generated/types.gen.js'
 import * as laterChannels from '../testdata/bb17bb23/generated/types-channels.gen.js'
 import * as laterLocal from '../testdata/bb17bb23/generated/types-local.gen.js'
+import * as dc46299f from '../testdata/dc46299f/generated/types.gen.js'
+import * as dc46299fChannels from '../testdata/dc46299f/generated/types-channels.gen.js'
+import * as dc46299fLocal from '../testdata/dc46299f/generated/types-local.gen.js'
 import * as e2545df from '../testdata/e2545df/generated/types.gen.js'
 import * as earlierLocal from '../testdata/e2545df/generated/types-local.gen.js'
 import * as c5631c8 from '../testdata/released/generated/types.gen.js'
@@ -27,6 +30,9 @@ expectTypeOf(async (client: Client, tw: Backend, name: string) => {
   client.query(bb17bb23.board({ list: 1 }))
   client.query(laterLocal.issues({}))
   client.channel(laterChannels.roomChannel({ id: 1 }))
+  client.query(dc46299f.board({ list: 1 }))
+  client.query(dc46299fLocal.issues({}))
+  client.channel(dc46299fChannels.roomChannel({ id: 1 }))
 
   const initial: InitialRows = await tw.read(local.issues({}))
   useLiveQuery(local.issues({}), { initial: await tw.read(local.issues({})) })
@@ -41,6 +47,6 @@ expectTypeOf(async (client: Client, tw: Backend, name: string) => {
 }).toBeFunction()
 
 it('the definitions of earlier releases still give writes', () => {
-  const writes = [c5631c8, e2545df, r084b307f, bb17bb23].map(({ removeCard }) => removeCard({ id: 1 }))
-  expect(writes).toMatchObject(Array(4).fill({ mutation: 'remove-card', input: { id: 1 } }))
+  const writes = [c5631c8, e2545df, r084b307f, bb17bb23, dc46299f].map(({ removeCard }) => removeCard({ id: 1 }))
+  expect(writes).toMatchObject(Array(5).fill({ mutation: 'remove-card', input: { id: 1 } }))
 })
