@@ -242,29 +242,6 @@ func (d *Database) count(f func(*Stats)) {
 	f(&d.stats)
 }
 
-// query runs a short statement on a connection of the pool. All values come as text.
-func (d *Database) query(ctx context.Context, sql string, args ...string) ([][]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.opts.Timeout)
-	defer cancel()
-	conn, err := d.pool.Acquire(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Release()
-	values := make([][]byte, len(args))
-	for i, a := range args {
-		values[i] = []byte(a)
-	}
-	batch, added := d.ownBatch() // one round trip and one transaction
-	batch.ExecParams(catalogSettings, nil, nil, nil, nil)
-	batch.ExecParams(sql, values, nil, nil, nil)
-	results, err := conn.PgConn().ExecBatch(ctx, batch).ReadAll()
-	if err != nil {
-		return nil, err
-	}
-	return texts(results[added+1])
-}
-
 // texts turns a result into text; NULL is empty.
 func texts(result *pgconn.Result) ([][]string, error) {
 	if result.Err != nil {

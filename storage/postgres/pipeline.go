@@ -31,6 +31,13 @@ type preparedKey struct {
 	sql   string
 }
 
+// call is one statement of a round trip, with its encoded arguments.
+type call struct {
+	key        preparedKey
+	args       [][]byte
+	unprepared bool
+}
+
 func pipelineOf(conn *pgconn.PgConn, unnamed bool) *pipeline {
 	const key = "tidewire.pipeline"
 	p, ok := conn.CustomData()[key].(*pipeline)
@@ -44,11 +51,17 @@ func pipelineOf(conn *pgconn.PgConn, unnamed bool) *pipeline {
 // run takes one round trip, and returns the results up to the first error. The statements that
 // have a sink share one limit of a row. If there is one, they are of one table.
 func (p *pipeline) run(ctx context.Context, statements []sqltx.Statement) (results []sqltx.Result, err error) {
-	args := make([][][]byte, len(statements))
+	calls := make([]call, len(statements))
 	for i, s := range statements {
-		if args[i], err = encode(s.Args); err != nil {
+		args, err := encode(s.Args)
+		if err != nil {
 			return nil, err
 		}
+		// Statements such as BEGIN are prepared once for all declarations.
+		if s.Table != nil || s.Unprepared || p.unnamed {
+			s.SQL = labeled(ctx, s.SQL)
+		}
+		calls[i] = call{key: preparedKey{s.Table, s.SQL}, args: args, unprepared: s.Unprepared}
 	}
 	// The driver reads a statement's first row together with its description, so the limit must be
 	// in force from the start.
@@ -57,6 +70,18 @@ func (p *pipeline) run(ctx context.Context, statements []sqltx.Statement) (resul
 		ctx, rows = newReceiver(ctx, p.conn, statements[i].Table, *statements[i].Sink)
 		defer func() { err = rows.close(err) }()
 	}
+	err = p.exchange(ctx, calls, func(reader *pgconn.ResultReader) error {
+		result, err := readResult(reader, statements[len(results)], rows)
+		if err == nil {
+			results = append(results, result)
+		}
+		return err
+	})
+	return results, err
+}
+
+// exchange sends calls in one round trip, and passes their results to read up to the first error.
+func (p *pipeline) exchange(ctx context.Context, calls []call, read func(*pgconn.ResultReader) error) error {
 	pipe := p.conn.StartPipeline(ctx)
 	if p.stale || len(p.names) >= maxPrepared {
 		for _, name := range p.names {
@@ -66,41 +91,35 @@ func (p *pipeline) run(ctx context.Context, statements []sqltx.Statement) (resul
 		p.stale = false
 	}
 	last := p.last
-	for i, s := range statements {
-		// Statements such as BEGIN are prepared once for all declarations.
-		if s.Table != nil || s.Unprepared || p.unnamed {
-			s.SQL = labeled(ctx, s.SQL)
-		}
-		p.send(pipe, s, args[i])
+	for _, c := range calls {
+		p.send(pipe, c)
 	}
-	for err = pipe.Sync(); err == nil && len(results) < len(statements); {
+	err := pipe.Sync()
+	for unread := len(calls); err == nil && unread > 0; {
 		var next any
 		next, err = pipe.GetResults()
 		if reader, ok := next.(*pgconn.ResultReader); ok && err == nil {
-			var result sqltx.Result
-			if result, err = readResult(reader, statements[len(results)], rows); err == nil {
-				results = append(results, result)
-			}
+			err = read(reader)
+			unread--
 		}
 	}
 	p.stale = err != nil && p.last != last // the server skips what follows an error, preparing too
-	return results, cmp.Or(err, pipe.Close())
+	return cmp.Or(err, pipe.Close())
 }
 
-func (p *pipeline) send(pipe *pgconn.Pipeline, s sqltx.Statement, args [][]byte) {
-	if p.unnamed || s.Unprepared {
-		pipe.SendQueryParams(s.SQL, args, nil, nil, nil)
+func (p *pipeline) send(pipe *pgconn.Pipeline, c call) {
+	if p.unnamed || c.unprepared {
+		pipe.SendQueryParams(c.key.sql, c.args, nil, nil, nil)
 		return
 	}
-	key := preparedKey{s.Table, s.SQL}
-	name, prepared := p.names[key]
+	name, prepared := p.names[c.key]
 	if !prepared {
 		p.last++
-		name = "tidewire_write_" + strconv.Itoa(p.last)
-		p.names[key] = name
-		pipe.SendPrepare(name, s.SQL, nil)
+		name = "tidewire_" + strconv.Itoa(p.last)
+		p.names[c.key] = name
+		pipe.SendPrepare(name, c.key.sql, nil)
 	}
-	pipe.SendQueryPrepared(name, args, nil, nil)
+	pipe.SendQueryPrepared(name, c.args, nil, nil)
 }
 
 func readResult(reader *pgconn.ResultReader, s sqltx.Statement, rows *receiver) (result sqltx.Result, err error) {
