@@ -7,7 +7,8 @@ import (
 )
 
 // genericPlans makes PostgreSQL plan a prepared statement once for all arguments. Planning the
-// description of a table costs several times as much as running it.
+// description of a table costs several times as much as running it. After the catalog has grown,
+// autovacuum analyzes it, and PostgreSQL then plans again.
 const genericPlans = `SELECT pg_catalog.set_config('plan_cache_mode', 'force_generic_plan', true)`
 
 // unknownStatement is the SQLSTATE for the name of a statement that the session has not prepared.

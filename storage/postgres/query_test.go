@@ -103,12 +103,16 @@ func TestPreparedCatalogStatementsAreBounded(t *testing.T) {
 	}
 }
 
-// BenchmarkCatalog reads the catalog of 1,000 tables with generic plans, and through a pooler, where
-// each statement is planned for its arguments.
+// BenchmarkCatalog reads the catalog of 1,000 tables with generic plans, and through a pooler,
+// where each statement is planned for its arguments.
 func BenchmarkCatalog(b *testing.B) {
 	url := testenv.Postgres(b)
 	direct := inspect(b, url)
 	pooled := inspect(b, testenv.PgBouncer(b, url, "transaction"))
+	// This plan is made for an empty catalog, as on a server that runs during the first migration.
+	if _, err := direct.describe(b.Context(), "c.oid = ANY ($2::oid[])", "{}"); err != nil {
+		b.Fatal(err)
+	}
 	var names []row.Name
 	for i := range 1000 {
 		names = append(names, row.Name{Schema: "public", Table: fmt.Sprint("t", i)})
