@@ -1,7 +1,8 @@
-# make test   tests every feature on SQLite and PostgreSQL, and the built client against the binary
+# make test   tests the ordinary cases of every feature on SQLite and PostgreSQL, and the client
 # make check  for every day: format, vet, types, and the fast tests of what has changed
 # make ci     the stages of continuous integration: lint, test, race, neighbours, browser and faults
-# make long   all tests with random seeds, full-length soaks, Firefox and the starters (LONG_PIECES)
+# make long   rare cases, full sizes, the whole race suite, other versions and the starters (LONG_PIECES)
+# make soak   the long tests with random seeds, and the convergence runs (SOAK_PIECES); takes hours
 # make fuzz   runs every fuzz target for FUZZTIME
 # make matrix runs the storage tests on PostgreSQL 14 and 18 and on Valkey (needs micromamba)
 # make compat checks the released API, flags, config keys, routes and stored data (part of make ci)
@@ -24,21 +25,19 @@ INEFF     = $(call TOOL,lint) ineffassign
 RELEASER  = $(call TOOL,release) goreleaser
 GOFILES   = $(shell git ls-files -co --exclude-standard '*.go')
 
-# These tests kill servers and cut connections under load.
-FAULT_PACKAGES = ./test/faults
-# $(call EXCEPT,PATTERNS) lists all other packages.
-EXCEPT = $(filter-out $(shell $(GO) list $(1)),$(shell $(GO) list ./...))
-
 # In a stage, scripts/stage names a folder for the server's binary and the runners' reports. Its
 # steps then use what the earlier steps have built.
 RUN_DIR   = $(TIDEWIRE_TEST_RUN_DIR)
 VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFile.json=$(RUN_DIR)/$@.json)
 
+# The steps that scripts/gotest runs.
+GO_STEPS = go-test go-race go-neighbours go-faults go-long-race go-long-go go-long-integration go-long-faults
+
 .PHONY: ci lint test race neighbours browser faults check format compat docs web fresh build clean
 .PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps binary peers nats-server
-.PHONY: go-lint go-api go-test go-race go-neighbours go-faults postgres-newest
+.PHONY: go-lint go-api go-cross go-matrix $(GO_STEPS)
 .PHONY: js-build js-bundle js-lint js-test js-server js-package e2e
-.PHONY: demo tracker workspace bench speed compare fuzz long matrix vuln release release-test
+.PHONY: demo tracker workspace bench speed compare fuzz long soak matrix vuln release release-test
 
 JS_MODULES  = js/node_modules/.installed
 ALL_MODULES = $(JS_MODULES) js/e2e/node_modules/.installed
@@ -62,7 +61,7 @@ test:
 race:
 	@scripts/stage $@ race-deps go-race
 neighbours:
-	@scripts/stage $@ race-deps server-deps orm-deps nats-server binary go-test go-neighbours postgres-newest
+	@scripts/stage $@ race-deps server-deps orm-deps nats-server binary go-test go-neighbours
 browser:
 	@scripts/stage $@ server-deps browser-deps nats-server binary peers js-build js-package e2e
 faults:
@@ -132,7 +131,6 @@ go-lint: export GOGC = 400
 go-lint: export GOMEMLIMIT = 4GiB
 go-lint:
 	$(GO) vet ./...
-	cd bench && $(GO) vet ./...
 	cd scripts/apicheck && $(GO) vet .
 	$(STATIC) ./...
 	$(ERRCHECK) -ignoretests -exclude .errcheck ./...
@@ -148,14 +146,9 @@ compat: go-api
 	$(GO) test -run . ./test/compat
 
 # By default, a program with the race detector sleeps for a second before it exits.
-go-race go-neighbours: export GORACE = atexit_sleep_ms=0
-# In CI, go-test has run the same tests at their full sizes.
-go-race: export TIDEWIRE_TEST_FULL =
-go-test go-race go-neighbours go-faults:
+go-race go-neighbours go-long-race: export GORACE = atexit_sleep_ms=0
+$(GO_STEPS):
 	@$(GO) run ./scripts/gotest $(@:go-%=%) $(or $(RUN_DIR),$(error $@ is a step: run make $(@:go-%=%)))
-
-postgres-newest:
-	GO="$(GO)" GO_TEST_FLAGS=-vet=off scripts/test-matrix analysis
 
 js-lint js-test js-server js-package e2e: export NO_COLOR = 1
 
@@ -192,50 +185,48 @@ FUZZTIME ?= 30s
 fuzz:
 	GO="$(GO)" FUZZTIME=$(FUZZTIME) scripts/fuzz
 
-# The tests that take minutes: churn of a million connections, thousands of stalled readers, a client
-# that runs for a thousand months. Each piece can run alone, and one that fails stops no other.
-LONG_SOAKS  = long-go long-integration long-faults long-js long-browser
-LONG_PIECES = docs long-cross long-race $(LONG_SOAKS) matrix
-.PHONY: $(LONG_PIECES) long-deps
+# Each piece can run alone, and one that fails stops no other.
+FULL_SIZE   = long-go long-integration long-faults long-js long-browser
+LONG_PIECES = docs long-cross long-race $(FULL_SIZE) matrix
+SOAK_PIECES = $(FULL_SIZE:long-%=soak-%)
+.PHONY: $(LONG_PIECES) $(SOAK_PIECES) long-deps centrifuge
 
 long:
 	$(MAKE) --keep-going --jobs=1 $(LONG_PIECES)
+soak:
+	$(MAKE) --keep-going --jobs=1 $(SOAK_PIECES)
 
-long long-race $(LONG_SOAKS): export TIDEWIRE_TEST_SEED ?= random
-$(LONG_SOAKS): export TIDEWIRE_TEST_LONG = 1
-$(LONG_SOAKS): export TIDEWIRE_TEST_CONVERGENCE ?= 20
-long-race $(LONG_SOAKS): long-deps
+$(SOAK_PIECES): export TIDEWIRE_TEST_SEED ?= random
+$(SOAK_PIECES): export TIDEWIRE_TEST_CONVERGENCE ?= 20
+$(SOAK_PIECES):
+	$(MAKE) $(@:soak-%=long-%)
+
+$(FULL_SIZE): export TIDEWIRE_TEST_LONG = 1
+long-race long-go long-integration long-faults:
+	@scripts/stage $@ long-deps nats-server binary go-$@
+long-js:
+	@scripts/stage $@ long-deps nats-server binary js-build js-test js-server
+long-browser:
+	@scripts/stage $@ long-deps nats-server binary peers centrifuge js-build e2e
+long-cross:
+	@scripts/stage $@ go-cross
+matrix:
+	@scripts/stage $@ deps go-matrix
 
 long-deps: deps
 	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2
 
-long-cross:
+# A browser test builds this within a timeout, which an empty build cache can exceed.
+centrifuge:
+	cd test/peers/centrifuge && $(GO) build -o /dev/null .
+
+go-cross:
+	cd bench && $(GO) vet ./...
 	cd test/peers/centrifuge && $(GO) vet ./...
 	GOOS=darwin $(GO) vet ./hub ./internal/load
 	GOOS=windows $(GO) build ./...
 
-# The sizes of CI, with the race detector in all packages and in SQLite's code.
-long-race:
-	env -u TIDEWIRE_TEST_LONG -u TIDEWIRE_TEST_CONVERGENCE TIDEWIRE_TEST_FULL=1 $(GO) test -race -run . -count=1 -timeout 1h ./...
-
-long-go:
-	@$(GO) test -count=1 -timeout 4h $(call EXCEPT,./test/integration/... $(FAULT_PACKAGES))
-
-long-integration:
-	$(GO) test -count=1 -timeout 4h ./test/integration/...
-
-long-faults:
-	$(GO) test -count=1 -timeout 4h $(FAULT_PACKAGES)
-
-long-js: js-build
-	cd js && $(NPM) test --silent && $(NPM) run --silent test:server && $(NPM) run --silent test:package
-
-# A browser test builds Centrifuge within a timeout, which an empty build cache can exceed.
-long-browser: peers
-	cd test/peers/centrifuge && $(GO) build -o /dev/null .
-	cd js && $(NPM) run --silent e2e
-
-matrix: deps
+go-matrix:
 	GO="$(GO)" scripts/test-matrix
 
 bench: speed

@@ -689,7 +689,7 @@ func (m *model) close(id string) {
 func TestBusAgreesWithAModel(t *testing.T) {
 	t.Parallel()
 	seeds := testenv.Rand(t)
-	for range testenv.Size(testenv.Quick(5, 15), 200) {
+	for range testenv.Size(5, 200) {
 		seed := seeds.Uint64()
 		synctest.Test(t, func(t *testing.T) {
 			r := testenv.NewRand(seed, 0)

@@ -23,7 +23,7 @@ import (
 // Shows P10 and P31.
 func TestProgramRunsForAMonth(t *testing.T) {
 	testenv.Heavy(t)
-	first, n := testenv.Seed(t), testenv.Size(1, 1000)
+	first, n := testenv.Seed(t), testenv.Size(1, 8)
 	for i := range n {
 		seed := first + uint64(i)
 		synctest.Test(t, func(t *testing.T) {

@@ -135,7 +135,7 @@ func TestCatchUpMissesNothing(t *testing.T) {
 		testenv.Eventually(t, "live", func() bool { p, _ := sc.Position("log"); return !p.Behind })
 		rnd := testenv.Rand(t)
 		published, read := 0, 0
-		for range testenv.Size(testenv.Quick(3, 8), 15) {
+		for range testenv.Size(3, 15) {
 			for range rnd.IntN(80) {
 				l.add(hub.CatchUp, fmt.Sprint(published, strings.Repeat(" ", rnd.IntN(4000))))
 				published++

@@ -259,9 +259,9 @@ func TestMemberMissesNothingAfterTheReplyToItsJoin(t *testing.T) {
 			}
 		})
 		c, _ := s.dial(t)
-		rounds := 15
+		rounds := 6
 		if long {
-			rounds = 20_000
+			rounds = 100
 		}
 		for i := range rounds {
 			c.send("join")

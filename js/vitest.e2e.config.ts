@@ -4,23 +4,23 @@ import { parseCLI } from 'vitest/node'
 import { filesWithoutTheirPrograms } from './e2e/programs.js'
 import { serverTests } from './e2e/stages.js'
 
-/** These files build example applications or peers, measure, crash servers, or need Firefox. */
+/** These files build applications or peers, measure, crash servers, need Firefox, or are rare. */
 const LONG_ONLY = [
-  'e2e/tutorial.test.ts',
   'e2e/starters.test.ts',
   'e2e/workspace.test.ts',
   'e2e/server-actions.test.ts',
   'e2e/next-route.test.ts',
-  'e2e/documents-{crash,tiptap,blocknote,speed,memory}.test.ts',
+  'e2e/documents-{crash,tiptap,blocknote,speed,memory,tags}.test.ts',
   'e2e/firefox/**',
   'e2e/{todo,tracker}.test.ts',
   'e2e/{centrifuge,runtimes,figures}.test.ts',
 ]
-const everything = process.env.TIDEWIRE_TEST_LONG === '1' || process.env.TIDEWIRE_TEST_SPEED === '1'
+const measures = process.env.TIDEWIRE_TEST_SPEED === '1'
+const everything = process.env.TIDEWIRE_TEST_LONG === '1' || measures
 const skipped = filesWithoutTheirPrograms()
-// The files of `npm run test:server` run here only in a long run, or if the command names files.
+// The files of `npm run test:server` run here only if the command names files.
 const namesFiles = parseCLI(['vitest', ...process.argv.slice(2)]).filter.length > 0
-const elsewhere = everything || namesFiles ? [] : serverTests()
+const elsewhere = namesFiles ? [] : serverTests()
 
 export const config = defineConfig({
   // Generated definitions lie outside the package, and import it by name.
@@ -31,10 +31,9 @@ export const config = defineConfig({
     passWithNoTests: skipped.length > 0,
     globalSetup: ['test/seed.ts', 'e2e/setup.ts', 'e2e/setup-browser.ts'],
     setupFiles: ['e2e/each-file.ts'],
-    // The gate's files wait about as long as they compute, so two run at a time. Soaks and
-    // measurements need the machine to themselves.
-    fileParallelism: !everything,
-    maxWorkers: everything ? 1 : 2,
+    // The files wait longer than they compute, so three run at a time. Measurements need the machine
+    // to themselves.
+    maxWorkers: measures ? 1 : 3,
     // A new worker for each file would load Playwright again each time.
     isolate: everything,
     // These limits catch hangs. They leave room for a busy machine.

@@ -236,7 +236,7 @@ func TestEvaluationsAgreeWithTheDatabase(t *testing.T) {
 			}
 		}
 		e, entries := s.follow(postgres.Options{}, defs...)
-		for range testenv.Size(40, 1000) {
+		for range testenv.Size(40, 150) {
 			for range 1 + rng.IntN(5) {
 				id := rng.IntN(90)
 				where := fmt.Sprintf(" WHERE id BETWEEN %d AND %d;", id, id+pick(rng, 0, 0, 0, 2))

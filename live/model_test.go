@@ -367,7 +367,7 @@ func converge(t *testing.T, seed uint64) {
 	}
 	joined.Wait()
 	close(ready)
-	for round := range testenv.Size(testenv.Quick(1, 3), 6) {
+	for round := range testenv.Size(1, 6) {
 		for range 80 {
 			if s.chance(2) {
 				s.nap(8 * time.Millisecond)

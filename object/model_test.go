@@ -161,7 +161,7 @@ func TestObjectAgreesWithAModel(t *testing.T) {
 	}
 	names := []string{"a", "b", "c"}
 	texts := []string{"", "x", strings.Repeat("y", 1000), strings.Repeat("z", object.MaxTextBytes)}
-	for m.step = range testenv.Size(testenv.Quick(1500, 5000), 20_000) {
+	for m.step = range testenv.Size(1500, 20_000) {
 		i := rng.IntN(len(m.events))
 		e, name := m.events[i], names[rng.IntN(len(names))]
 		switch op := rng.IntN(40); {

@@ -82,7 +82,7 @@ func (m *model) listed() []wire.Member {
 func TestSnapshotPlusDiffsIsTheRoster(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for seed := range testenv.Size(testenv.Quick[uint64](1, 3), 10) {
+	for seed := range testenv.Size[uint64](1, 10) {
 		rnd := testenv.NewRand(seed, 1)
 		people := 1 + rnd.IntN(40)
 		if seed%6 == 0 {

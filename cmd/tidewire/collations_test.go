@@ -60,6 +60,7 @@ func (a *collatedApp) applyFix(code, statements string) {
 }
 
 func TestPrintedTriggerKeepsTheDocumentOfAnotherSpelling(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, installed := range map[string]string{
 		"missing":  "SELECT 1",
@@ -98,6 +99,7 @@ func TestDoctorMigratesEditsOfAnotherSpelling(t *testing.T) {
 }
 
 func TestDoctorMigratesEditsOfAnotherSpellingUnderAnUncheckedKey(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := newAppDB(t, testenv.Postgres(t), "CREATE TABLE pages (id text PRIMARY KEY); INSERT INTO pages VALUES ('A'), ('b'), ('B')")
 	db.super("CREATE EXTENSION citext")
@@ -114,6 +116,7 @@ func TestDoctorMigratesEditsOfAnotherSpellingUnderAnUncheckedKey(t *testing.T) {
 }
 
 func TestDoctorDoesNotChooseBetweenRowsOfAnotherSpelling(t *testing.T) {
+	testenv.Rare(t)
 	onCaseSensitiveKeys(t, func(t *testing.T, key string) {
 		a := newCollatedApp(t, key)
 		a.sql("INSERT INTO pages VALUES ('ann', 'Ab'), ('bob', 'AB')")
@@ -127,6 +130,7 @@ func TestDoctorDoesNotChooseBetweenRowsOfAnotherSpelling(t *testing.T) {
 }
 
 func TestDoctorKeepsAReferenceFromMatchingAnotherSpelling(t *testing.T) {
+	testenv.Rare(t)
 	onCaseSensitiveKeys(t, func(t *testing.T, key string) {
 		a := newCollatedApp(t, key)
 		a.sql(`CREATE TABLE notes (id INTEGER PRIMARY KEY, page text COLLATE NOCASE REFERENCES pages, body text);
@@ -153,6 +157,7 @@ func TestDoctorKeepsAReferenceFromMatchingAnotherSpelling(t *testing.T) {
 }
 
 func TestDoctorFindsReferencesThatMatchAnotherSpelling(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const single, composite = "page text COLLATE NOCASE REFERENCES pages", "org int, page text COLLATE RTRIM, FOREIGN KEY (org, page) REFERENCES pages"
 	for _, c := range []struct{ key, reference, index, want string }{
@@ -176,6 +181,7 @@ func TestDoctorFindsReferencesThatMatchAnotherSpelling(t *testing.T) {
 }
 
 func TestPrintedTableRefersToACaseSensitiveKey(t *testing.T) {
+	testenv.Rare(t)
 	onCaseSensitiveKeys(t, func(t *testing.T, key string) {
 		path, sql := sqliteFile(t, "CREATE TABLE pages ("+key+")")
 		config := writeConfig(t, documentConfig("sqlite:"+path, "'page.{id}'"))
@@ -187,6 +193,7 @@ func TestPrintedTableRefersToACaseSensitiveKey(t *testing.T) {
 }
 
 func TestDoctorCorrectsAReferenceThatMatchesAnotherSpellingOnPostgres(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := newAppDB(t, testenv.Postgres(t), testenv.CreateNoCase+`
 		CREATE TABLE pages (id varchar(9) PRIMARY KEY, owner text, slug text COLLATE nocase UNIQUE);

@@ -98,7 +98,7 @@ func silent(t *testing.T) (url string, reached <-chan struct{}) {
 
 // A server may accept connections and hang.
 func TestTimeLimitsHoldForASilentServer(t *testing.T) {
-	testenv.RealTime(t)
+	testenv.Rare(t)
 	t.Parallel()
 	for _, line := range toServers {
 		if strings.HasSuffix(line, "--key k") || strings.HasPrefix(line, "bench") { // which try once

@@ -153,7 +153,7 @@ var orgSources = []orgSource{
 func TestForbiddenWriteHasNoEffectAndRevealsNothing(t *testing.T) {
 	testenv.Slow(t)
 	onEachEngine(t, func(t *testing.T, engine string) {
-		for _, source := range testenv.Quick(orgSources[:2], orgSources) {
+		for _, source := range testenv.Size(orgSources[:2], orgSources) {
 			if cmp.Or(source.engine, engine) == engine {
 				t.Run(source.name, func(t *testing.T) { tryForbiddenWrites(t, engine, source) })
 			}
@@ -347,7 +347,7 @@ func TestStrictWritesNeverExceedWhatTheirRuleCounts(t *testing.T) {
 				mutations += fmt.Sprintf("  - {name: %s, entity: %[1]s, insert: {show: $show}, guard: public}\n", r.name)
 			}
 			s := serve(t, config+mutations, nil)
-			for show := range testenv.Size(testenv.Quick(2, 8), 200) {
+			for show := range testenv.Size(2, 8) {
 				r := rules[show%len(rules)]
 				var wg sync.WaitGroup
 				for user := range 8 {

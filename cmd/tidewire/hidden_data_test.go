@@ -371,7 +371,7 @@ func TestHiddenDataMakesNoDifference(t *testing.T) {
 		worlds := [2]*world{newWorld(t, engine, rows.String(), 1), newWorld(t, engine, rows.String(), 2)}
 		worlds[0].changeHidden(60) // the other world starts with nothing to hide
 		open, outcomes := map[string]bool{}, map[string]int{}
-		for i := range testenv.Size(testenv.Quick(40, 120), 1000) {
+		for i := range testenv.Size(40, 150) {
 			step := randomStep(r, open, i)
 			var seen [2]observation
 			for n, w := range worlds {

@@ -115,7 +115,7 @@ func TestImportedPoliciesAgreeWithPostgres(t *testing.T) {
 		policies = append(policies, "USING ("+c+")")
 	}
 	policies = append(policies, importedPolicies...)
-	for range testenv.Size(testenv.Quick(4, 12), 150) {
+	for range testenv.Size(4, 12) {
 		policy := oneOf(r, "", "FOR SELECT ") + "USING (" + randomCondition(r, 1) + ")"
 		for i := range r.IntN(4) {
 			command := oneOf(r, [2]string{"ALL", "USING"}, [2]string{"SELECT", "USING"}, [2]string{"INSERT", "WITH CHECK"}, [2]string{"UPDATE", "USING"}, [2]string{"DELETE", "USING"})

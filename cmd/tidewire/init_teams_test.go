@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // Ann and Cy are in organization 1, Ann and Bob in 2, and Eve in none. Dee created 1 and has left.
@@ -97,6 +99,7 @@ func TestInitSuggestionsLetTeamsShareRows(t *testing.T) {
 }
 
 func TestInitGuideAllowsMovesWithinATenant(t *testing.T) {
+	testenv.Rare(t)
 	_, section, _ := strings.Cut(fileText("../../docs/guides/init.md"), "## Allow moves")
 	sameTenant := strings.Join(strings.Fields(strings.Split(section, "```")[1])[1:], " ")
 	withEachDatabase(t, teamSchema+"INSERT INTO projects (org_id) VALUES (1)", func(t *testing.T, url string, _ func(string)) {

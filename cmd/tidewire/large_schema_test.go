@@ -100,9 +100,7 @@ func TestFailuresWithinAGroupAreReported(t *testing.T) {
 }
 
 func TestCommandsOnALargeSchema(t *testing.T) {
-	if !testenv.Long() && !testenv.Speed() {
-		t.Skip("set TIDEWIRE_TEST_LONG=1 or TIDEWIRE_TEST_SPEED=1")
-	}
+	testenv.Rare(t)
 	for _, queries := range []string{"auto", "per-key"} {
 		for command, cost := range costsOfCommands(t, 150, "--queries", queries) {
 			t.Logf("--queries %s: %s: %d statements, %d round trips, %v", queries, command, cost.statements, cost.roundTrips, cost.time)

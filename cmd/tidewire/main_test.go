@@ -21,8 +21,6 @@ import (
 // asMain makes the test's binary the program, for tests that need a process.
 const asMain = "TIDEWIRE_TEST_AS_MAIN"
 
-//testenv:norace These tests show the wiring of packages whose own tests have the detector.
-
 func TestMain(m *testing.M) {
 	if os.Getenv(asMain) != "" {
 		main()

@@ -29,7 +29,7 @@ func onBothDatabases(t *testing.T, ddl string, test func(t *testing.T, config st
 
 // Rows with positive ids stay in place, while others are inserted, moved and deleted between them.
 func TestScrollingBothWaysHasNoGapOrDuplicate(t *testing.T) {
-	total, most := testenv.Size(testenv.Quick(120, 400), 100_000), testenv.Size(40, 1600)
+	total, most := testenv.Size(120, 10_000), testenv.Size(40, 1600)
 	ddl := fmt.Sprintf(`CREATE TABLE posts (id integer PRIMARY KEY, score integer NOT NULL, secret text); CREATE INDEX by_score ON posts (score DESC, id);
 		WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO posts SELECT i, -i / 3, 's' FROM n`, total)
 	onBothDatabases(t, ddl, func(t *testing.T, config string, sql func(string)) {

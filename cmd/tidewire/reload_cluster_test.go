@@ -31,7 +31,7 @@ func (r reloadable) awaitResponse(path string, parts ...string) {
 
 // Shows F13.
 func TestReloadReachesANodeThatWasAway(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Rare(t)
 	t.Parallel()
 	engine := testenv.Redis(t).Addr
 	link := testenv.NewProxy(t, engine, testenv.ProxyOptions{})

@@ -1,11 +1,13 @@
 package testenv
 
 import (
+	"cmp"
 	"os"
 	"testing"
+	"time"
 )
 
-// Long reports whether soak tests run at full length: TIDEWIRE_TEST_LONG=1, as in make long.
+// Long reports whether tests run at their full sizes: TIDEWIRE_TEST_LONG=1, as in make long.
 func Long() bool { return os.Getenv("TIDEWIRE_TEST_LONG") == "1" }
 
 // Size returns short in make test and CI, and long in make long.
@@ -16,13 +18,16 @@ func Size[T any](short, long T) T {
 	return short
 }
 
-// Quick returns quick in make test, and full in CI, which sets TIDEWIRE_TEST_FULL=1, in make long
-// and in make bench.
-func Quick[T any](quick, full T) T {
-	if os.Getenv("TIDEWIRE_TEST_FULL") == "1" || Long() || Speed() {
-		return full
+// Convergence returns how long a test with random operations goes on after its rounds. It is zero
+// unless TIDEWIRE_TEST_CONVERGENCE has a number of minutes, as in make soak.
+func Convergence(t testing.TB) time.Duration {
+	t.Helper()
+	minutes := cmp.Or(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"), "0")
+	duration, err := time.ParseDuration(minutes + "m")
+	if err != nil {
+		t.Fatalf("TIDEWIRE_TEST_CONVERGENCE=%s: want a number of minutes", minutes)
 	}
-	return quick
+	return duration
 }
 
 // Speed reports whether speed limits are enforced: TIDEWIRE_TEST_SPEED=1, as in make bench.

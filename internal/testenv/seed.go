@@ -12,7 +12,7 @@ import (
 var randomSeed = sync.OnceValue(rand.Uint32)
 
 // Seed logs and returns the seed for a test's random choices. It is 1 unless TIDEWIRE_TEST_SEED is
-// a number, or "random" as in make long.
+// a number, or "random" as in make soak.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed := uint64(1)

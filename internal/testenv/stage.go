@@ -3,6 +3,7 @@ package testenv
 import (
 	"flag"
 	"fmt"
+	"os"
 	"testing"
 )
 
@@ -63,4 +64,18 @@ func RealTime(t testing.TB) {
 func Heavy(t testing.TB) {
 	t.Helper()
 	needs(t, Faults)
+}
+
+// OnlyOrdinary names a variable that keeps -run from including [Rare] tests, if it is 1. The later
+// stages of CI set it, because they choose their tests with that flag.
+const OnlyOrdinary = "TIDEWIRE_TEST_ORDINARY"
+
+// Rare leaves a test or subtest to make long, and to whoever names it with -run. It is for a case
+// that an ordinary application never meets, or for one more combination of cases that CI has. Call
+// it first, before the test states any other need.
+func Rare(t testing.TB) {
+	t.Helper()
+	if defersTests() || os.Getenv(OnlyOrdinary) == "1" {
+		t.Skip("testenv: a rare case, which runs with -run or in make long")
+	}
 }

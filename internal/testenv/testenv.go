@@ -16,7 +16,8 @@
 // # Stages
 //
 // A plain go test, as in make test, needs only PostgreSQL. A test that asks for more is skipped
-// there, and runs in a later [Stage] of CI. With the flag -run, no test is skipped in that way.
+// there, and runs in a later [Stage] of CI. A [Rare] test runs in make long. With the flag -run, no
+// test is skipped in either way.
 package testenv
 
 import (

@@ -17,6 +17,9 @@ const LONG = process.env.TIDEWIRE_TEST_LONG === '1'
 const LONG_ONLY = [
   // This one waits 5 s for a long poll that takes 20, and then asserts nothing.
   'on 204 timeout',
+  // Each of these waits 20 s for the end of a long poll.
+  'offset=now with long-poll mode (waits',
+  'offset=now with long-poll on empty stream',
   // These race with lifetimes of a few seconds. Package durable checks them with a fake clock.
   'TTL Expiration Behavior',
   // These compute for seconds, and repeat other tests with more data.

@@ -226,7 +226,7 @@ it.for(['SQLite', 'PostgreSQL'])('on %s, no local answer has a hidden, old or mi
   }
 
   await catchUp()
-  for (let step = 0; step < sized(100, 300, 3000); step++) {
+  for (let step = 0; step < sized(100, 900); step++) {
     const at = pick(2)
     const tab = tabs[at] as Tab
     const change = { id: pick(ISSUES), state: pick(2), pos: pick(7) }

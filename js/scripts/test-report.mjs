@@ -1,16 +1,17 @@
-// Prints the end of a run of scripts/stage: the slowest tests, what was skipped because the machine
-// lacks something, the time of each step, and last what has failed. The argument is the run's folder.
+// Prints the end of a run of scripts/stage: the time of each Go package, the slowest tests, what was
+// skipped because the machine lacks something, the time of each step, and last what has failed. The
+// argument is the run's folder.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 
 const SLOWEST = 10
 const MODULE = 'github.com/tidewire/tidewire'
-const GO_STEPS = ['go-test', 'go-race', 'go-neighbours', 'go-faults']
 const VITEST_SCRIPTS = { 'js-test': 'test', 'js-server': 'test:server', 'js-package': 'test:package', e2e: 'e2e' }
 
 const folder = process.argv[2]
 const read = (name) => (existsSync(join(folder, name)) ? readFileSync(join(folder, name), 'utf8') : '')
 const linesOf = (name) => read(name).split('\n').filter(Boolean)
+const goSteps = readdirSync(folder).flatMap((name) => /^(go-.*)\.json$/.exec(name)?.[1] ?? [])
 const goName = (event) => `${event.Package.replace(MODULE, '.')} ${event.Test}`
 
 /**
@@ -64,7 +65,7 @@ function vitestFailures(report, script) {
     const path = relative('.', file.name)
     return failed.length === 0 ? [`${path}, outside any test`] : failed.map((test) => `${path} ${test.fullName}`)
   })
-  const size = process.env.TIDEWIRE_TEST_FULL === '1' ? 'TIDEWIRE_TEST_FULL=1 ' : ''
+  const size = process.env.TIDEWIRE_TEST_LONG === '1' ? 'TIDEWIRE_TEST_LONG=1 ' : ''
   const paths = files.map((file) => relative('js', file.name))
   return [...names, `    cd js && ${size}npm run ${script} -- ${paths.join(' ')}`]
 }
@@ -76,7 +77,7 @@ function failuresOf({ stage, step }) {
   if (tests.length > 0) return tests
   const log = linesOf(`${step}.log`)
   const named = log.filter((line) => line.includes('--- FAIL'))
-  return [...(named.length > 0 ? named : log.slice(-20)), `    make ${GO_STEPS.includes(step) ? stage : step}`]
+  return [...(named.length > 0 ? named : log.slice(-20)), `    make ${goSteps.includes(step) ? stage : step}`]
 }
 
 const clock = (seconds) => `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`.padStart(7)
@@ -89,17 +90,28 @@ function goEvents(step) {
   return linesOf(`${step}.json`)
     .filter((line) => line.startsWith('{') && line.endsWith('}'))
     .map((line) => JSON.parse(line))
-    .filter((event) => event.Test)
 }
 
-const goRuns = GO_STEPS.map(goEvents)
+/** The time of each Go package that took a second or more in a step. */
+function goPackages(step) {
+  return goEvents(step)
+    .filter((event) => !event.Test && event.Elapsed >= 1)
+    .map((event) => ({ name: `${event.Package.replace(MODULE, '.')} in ${step}`, seconds: event.Elapsed }))
+}
+
+/** One line for each item, the slowest first. */
+function timeLines(items) {
+  return items
+    .toSorted((a, b) => b.seconds - a.seconds)
+    .map(({ name, seconds }) => `${seconds.toFixed(1).padStart(7)} s  ${name.slice(0, 140)}`)
+}
+
+printList('Go packages', timeLines(goSteps.flatMap(goPackages)))
+
+const goRuns = goSteps.map((step) => goEvents(step).filter((event) => event.Test))
 const vitestReports = Object.keys(VITEST_SCRIPTS).map((step) => read(`${step}.json`))
 const tests = [...goRuns.flatMap(goTests), ...vitestReports.flatMap(vitestTests)]
-const slowest = tests.sort((a, b) => b.seconds - a.seconds).slice(0, SLOWEST)
-printList(
-  'Slowest tests',
-  slowest.map(({ name, seconds }) => `${seconds.toFixed(1).padStart(7)} s  ${name.slice(0, 140)}`),
-)
+printList('Slowest tests', timeLines(tests).slice(0, SLOWEST))
 
 const logs = readdirSync(folder).filter((name) => name.endsWith('.log'))
 const stageSkips = logs.flatMap((name) => read(name).match(/(?<=^skipped: ).*/gm) ?? [])

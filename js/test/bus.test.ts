@@ -19,7 +19,7 @@ import {
   receiveAcked,
   type SubscribeOptions,
 } from '../src/bus/index.js'
-import { FULL, sized } from './settings.js'
+import { LONG, sized } from './settings.js'
 
 const hex = (text: string) => new Uint8Array(Buffer.from(text, 'hex'))
 const toHex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -362,7 +362,7 @@ describe('the bus', () => {
   })
 
   // Shows B12.
-  it.runIf(FULL)('one timer, and past 1,048,576 the older half counts as timed out', () => {
+  it.runIf(LONG)('one timer, and past 1,048,576 the older half counts as timed out', () => {
     const { bus, channel, slow } = setup()
     // A spy would keep the arguments of a million calls.
     let posted = 0
@@ -378,7 +378,7 @@ describe('the bus', () => {
 
   // Shows B05, B06 and B07.
   it('against a model, at random', () => {
-    for (let round = 0; round < sized(3, 30, 200); round++) {
+    for (let round = 0; round < sized(3, 90); round++) {
       const { bus, channel, state } = setup({ ackTimeoutMs: 100 })
       const frames = new Map<number, Map<string, number>>()
       const receivers = new Map<string, { pending: number; slow: boolean; late: number }>()

@@ -10,12 +10,12 @@ import { sized, testSeed } from './settings.js'
  * Tabs with a bus each, in the browser of tidewire/testing, against the promises of
  * docs/internals/crosstab.md. model.run.ts says what a step is and what is checked; a failure
  * prints the fewest steps that still break something, as TIDEWIRE_TEST_RUN, which plays them again.
- * TIDEWIRE_TEST_SEED is the first seed of the runs of chance, TIDEWIRE_TEST_LONG=1 searches for
- * minutes.
+ * TIDEWIRE_TEST_SEED is the first seed of the runs of chance, TIDEWIRE_TEST_LONG=1 searches
+ * further.
  */
 const { TIDEWIRE_TEST_LONG: long, TIDEWIRE_TEST_RUN: again } = process.env
 const TIMEOUT = long ? 3_600_000 : 120_000
-const RANDOM_RUNS = sized(3, 40, 2000)
+const RANDOM_RUNS = sized(3, 120)
 
 const holds = (explored: Explored) => {
   if (long) console.log(`${explored.runs} runs in ${explored.ms} ms`)
@@ -57,7 +57,7 @@ const everything = (name: string, tests: () => void) => (again ? undefined : des
 everything('every order', () => {
   // Shows X10, X12 and X27.
   it('of two steps of two tabs at every pace: one owner, each publication once', async () => {
-    holds(await explore(everySequence(OWNED, LIFE, PACES, sized(1, 2, 3)), busSubject))
+    holds(await explore(everySequence(OWNED, LIFE, PACES, sized(1, 2)), busSubject))
     if (long) for (const before of [OWNED, STRANGERS]) holds(await explore(everySequence(before, LIFE, [...PACES, ...SETTLED], 2), busSubject))
   }, TIMEOUT)
 
@@ -70,8 +70,8 @@ everything('every order', () => {
 
   // Shows X10 and X12.
   it('of the first messages of a handover, each as fast or as slow as can be', async () => {
-    holds(await explore(everyDelay(HANDOVERS, sized(1, 5, 9)), busSubject))
-    holds(await explore(everyDelay(HANDOVERS.filter((steps) => !steps.some((step) => step.startsWith('crash'))), sized(1, 4, 9), { locks: false }), busSubject))
+    holds(await explore(everyDelay(HANDOVERS, sized(1, 5)), busSubject))
+    holds(await explore(everyDelay(HANDOVERS.filter((steps) => !steps.some((step) => step.startsWith('crash'))), sized(1, 4), { locks: false }), busSubject))
   }, TIMEOUT)
 })
 

@@ -110,7 +110,7 @@ class Model {
 
 it('no row goes back in time or returns after its denial, across reloads, tabs and storage faults', async () => {
   let staleRows = 0
-  for (let run = 0; run < sized(10, 40, 2000); run++) {
+  for (let run = 0; run < sized(10, 120); run++) {
     const model = new Model(testSeed() + run)
     for (let step = 0; step < 80; step++) await model.step()
     staleRows += model.staleRows

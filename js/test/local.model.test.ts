@@ -154,7 +154,7 @@ async function run(seed: number, steps: number): Promise<number> {
 // Shows L14.
 it('a value that the user has replaced does not show again, whatever comes in whatever order', async () => {
   const first = testSeed()
-  for (let i = 0; i < sized(1, 8, 100); i++) await run(first + i, 150)
+  for (let i = 0; i < sized(1, 24); i++) await run(first + i, 150)
 })
 
 type Change = { readonly id: RecordId; readonly title?: string; readonly pos?: number }
@@ -247,5 +247,5 @@ async function meet(seed: number, others: boolean): Promise<void> {
 // Shows S37.
 it.each([['meets no conflict while it is alone', false], ['overwrites nothing of others that it has not shown', true]])('a page that compares %s', async (_, others) => {
   const first = testSeed()
-  for (let i = 0; i < sized(1, 8, 100); i++) await meet(first + i, others)
+  for (let i = 0; i < sized(1, 24); i++) await meet(first + i, others)
 })

@@ -192,7 +192,7 @@ describe.each([false, true])('with instant: %s', (instant) => {
   })
 
   it('shows each created row once through commits, disconnects, new queries and reloads', async () => {
-    for (let round = 0; round < sized(3, 8, 100); round++) {
+    for (let round = 0; round < sized(3, 24); round++) {
       const seed = testSeed() + round
       const random = generator(seed)
       const { device, store, commit, ...first } = await start(3)

@@ -436,7 +436,7 @@ describe('a list of messages', () => {
 
 // Shows K07, K08 and K09.
 it('whatever happens, the list is the end of the log, with each hole marked', async () => {
-  const runs = sized(20, 150, 3000)
+  const runs = sized(20, 450)
   const seen = { gaps: 0, own: 0, messages: 0 }
   for (let seed = 1; seed <= runs; seed++) await run(seed, seen)
   expect(Object.values(seen).every((count) => count > runs), JSON.stringify(seen)).toBe(true)

@@ -4,7 +4,7 @@ import { StoredLists } from '../src/local/stored-lists.js'
 import { createOutbox } from '../src/local/outbox.js'
 import type { Outbox, OutboxOptions, OutboxStorage, Outcome, Write } from '../src/local/write.js'
 import { seeded } from '../src/testing/clock.js'
-import { FULL, sized } from './settings.js'
+import { LONG, sized } from './settings.js'
 
 beforeEach(() => void vi.useFakeTimers({ now: 1_800_000_000_000 }))
 afterEach(() => void vi.useRealTimers())
@@ -873,7 +873,7 @@ describe('lists', () => {
     expect(storage.texts.size).toBe(2)
   })
 
-  it.runIf(FULL)('they take 50 MiB, and one that is larger is left out', async () => {
+  it.runIf(LONG)('they take 50 MiB, and one that is larger is left out', async () => {
     const { lists } = open()
     for (let i = 0; i < 6; i++) {
       lists.put(`l${i}`, list('x'.repeat(10 * 2 ** 20 - 200)))
@@ -915,7 +915,7 @@ describe('lists', () => {
 describe('whatever happens', () => {
   // Shows L21, L22, L23, L24 and S38.
   it('each write has one effect or one place in the failed list, and the order stays', async () => {
-    for (let seed = 1; seed <= sized(2, 20, 200); seed++) {
+    for (let seed = 1; seed <= sized(2, 60); seed++) {
       const random = seeded(seed)
       const texts = new Map<string, string>()
       const [effects, refused, order]: [Set<string>, Set<string>, string[]] = [new Set(), new Set(), []]

@@ -612,7 +612,7 @@ it('the states of members that no roster lists are not kept for ever', () => {
 
 // Shows K16, K17 and K19.
 it('whatever happens to pages, worker and connection, each page has each message once and in order, and its lists are right', async () => {
-  const runs = sized(3, 12, 400)
+  const runs = sized(3, 36)
   const seen = { messages: 0, kills: 0, rows: 0 }
   for (let seed = 1; seed <= runs; seed++) await run(seed, seen)
   expect(Object.values(seen).every((count) => count >= runs / 2), JSON.stringify(seen)).toBe(true)

@@ -2,19 +2,15 @@ import { expect } from 'vitest'
 
 export { testSeed } from './seed.js'
 
-/** Whether soaks and full browser matrices run (`npm run long`). */
+/** Whether rare cases, full sizes and full browser matrices run (`make long`). */
 export const LONG = process.env.TIDEWIRE_TEST_LONG === '1'
 
 /** Whether speed limits are enforced (`npm run bench`). */
 export const SPEED = process.env.TIDEWIRE_TEST_SPEED === '1'
 
-/** Whether models have their full size and large limits are reached, as in CI. */
-export const FULL = LONG || SPEED || process.env.TIDEWIRE_TEST_FULL === '1'
-
-/** Chooses the size of a model, such as its number of runs, for this kind of run. */
-export function sized<T>(small: T, full: T, long: T = full): T {
-  if (LONG) return long
-  return FULL ? full : small
+/** Chooses the size of a model, such as its number of runs: `full` in a long run or a benchmark. */
+export function sized<T>(small: T, full: T): T {
+  return LONG || SPEED ? full : small
 }
 
 /** All cases in a long run or a benchmark; otherwise the first `count`. */

@@ -137,7 +137,7 @@ function check(level: Level, stored: readonly WireRow[], shown: readonly WireRow
 
 it('an optimistic write changes only what it touches', { timeout: 600_000 }, () => {
   const first = testSeed()
-  for (let seed = first; seed < first + sized(10, 100, 3000); seed++) {
+  for (let seed = first; seed < first + sized(10, 300); seed++) {
     const random = generator(seed)
     const pick: Pick = (below) => Math.floor(random() * below)
     const state = pick(3) ? 'live' : 'offline'

@@ -81,7 +81,7 @@ it.each([true, false])(
   'each write is applied once as its tenant or visibly fails, and its promise says which (local: %s)',
   async (withLocal) => {
     const outcomes = new Set<string>()
-    for (let seed = testSeed(); seed < testSeed() + sized(1, 8, 300); seed++) {
+    for (let seed = testSeed(); seed < testSeed() + sized(1, 24); seed++) {
       const { shop, page, writes } = await play(seed, withLocal)
       // After a write with an unknown outcome, the next edit may rightly conflict with it.
       let uncertain = false
@@ -225,7 +225,7 @@ async function playSteps(seed: number) {
 
 it('increments, upserts and steps are shown once, never go back, and are applied once', async () => {
   // Seed 306 has a backlog that is long enough to throttle replays.
-  for (const seed of [306, ...Array.from({ length: sized(0, 2, 300) }, (_, i) => testSeed() + i)]) {
+  for (const seed of [306, ...Array.from({ length: sized(0, 6) }, (_, i) => testSeed() + i)]) {
     const { shop, page, totals, lines, faults } = await playSteps(seed)
     const noteOf = (id: unknown) => shop.rows(0, 'orders').find((order) => order.id === id)?.note
     const stored = shop.rows(0, 'lines').map(({ ord, item }) => `${item} of ${noteOf(ord)}`)

@@ -277,7 +277,7 @@ func compareOrder(t *testing.T, g *generator, table *row.Table, rows []row.Row, 
 // quickly returns fewer predicates outside make long.
 func quickly(n int) int {
 	if !testenv.Long() {
-		return n / testenv.Quick(30, 10)
+		return n / 30
 	}
 	return n
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -249,11 +248,7 @@ func runRosters(t *testing.T, seed uint64) {
 func TestRostersOfNodesConverge(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	seeds := uint64(30)
-	if os.Getenv("TIDEWIRE_TEST_LONG") != "" {
-		seeds = 20_000
-	}
-	for seed := range seeds {
+	for seed := range testenv.Size[uint64](30, 1000) {
 		synctest.Test(t, func(t *testing.T) { runRosters(t, seed) })
 		if t.Failed() {
 			return

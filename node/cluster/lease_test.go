@@ -228,7 +228,7 @@ func TestLeasesEndWhileAReleasedNodeIsThere(t *testing.T) {
 func TestOrdersComeFirstWithLeases(t *testing.T) {
 	t.Parallel()
 	first := testenv.Seed(t)
-	for seed := first; seed < first+testenv.Size(testenv.Quick[uint64](1, 4), 1000) && !t.Failed(); seed++ {
+	for seed := first; seed < first+testenv.Size[uint64](1, 100) && !t.Failed(); seed++ {
 		synctest.Test(t, func(t *testing.T) { runLeases(t, seed) })
 	}
 }

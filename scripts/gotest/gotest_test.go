@@ -66,7 +66,8 @@ func TestATestThatRanInNoStageFails(t *testing.T) {
 }
 
 func TestFailureNamesItsTestsAndTheirCommand(t *testing.T) {
-	t.Setenv("TIDEWIRE_TEST_FULL", "1")
+	t.Setenv("TIDEWIRE_TEST_LONG", "1")
+	t.Setenv("TIDEWIRE_TEST_CONVERGENCE", "")
 	t.Setenv("TIDEWIRE_TEST_SEED", "")
 	t.Setenv("TIDEWIRE_TEST_POSTGRES", "")
 	found, printed := resultsOf(t,
@@ -79,9 +80,9 @@ func TestFailureNamesItsTestsAndTheirCommand(t *testing.T) {
 	}
 	const want = `./hub TestA/ann's
 ./hub TestHangs
-    TIDEWIRE_TEST_FULL=1 go test -count=1 -race ./hub -run '^TestA$/^ann'\''s$|^TestHangs$'
+    TIDEWIRE_TEST_LONG=1 go test -count=1 -race ./hub -run '^TestA$/^ann'\''s$|^TestHangs$'
 ./wire, outside any test
-    TIDEWIRE_TEST_FULL=1 go test -count=1 -race ./wire -run '.'
+    TIDEWIRE_TEST_LONG=1 go test -count=1 -race ./wire -run '.'
 `
 	if diff := cmp.Diff(want, found.describeFailures([]string{"-race"})); diff != "" {
 		t.Error(diff)
@@ -93,7 +94,7 @@ func TestRaceDetectorFollowsGoroutines(t *testing.T) {
 		"func f() { f() } // go f()":                      false,
 		"func f() { go f() }":                             true,
 		"func f() { group.Go(f) }":                        true,
-		`import "` + module + `/internal/testenv/app"`:    true,
+		`import "testing/synctest"`:                       true,
 		noRace + "It is too slow.\n\nfunc f() { go f() }": false,
 	} {
 		folder := t.TempDir()
@@ -103,5 +104,18 @@ func TestRaceDetectorFollowsGoroutines(t *testing.T) {
 		if got, err := wantsRace(folder); got != want || err != nil {
 			t.Errorf("wantsRace(%q) = %v, %v; want %v", source, got, err, want)
 		}
+	}
+}
+
+func TestRaceDetectorLeavesOutTheWholeServer(t *testing.T) {
+	list := strings.ReplaceAll(`M/hub fmt
+M/hub [M/hub.test] fmt
+M/hub.test fmt M/hub [M/hub.test]
+M/demo.test M M/hub
+M/client.test M [M/client.test]
+M.test M [M.test]
+`, "M", module)
+	if diff := cmp.Diff([]string{"./hub"}, withoutServer(list)); diff != "" {
+		t.Error(diff)
 	}
 }

@@ -1,11 +1,16 @@
-// Command gotest runs the Go tests of one stage of CI, from the root of the repository.
+// Command gotest runs the Go tests of one stage of CI or one piece of make long, from the root of
+// the repository.
 //
-//	gotest test|race|neighbours|faults FOLDER
+//	gotest STAGE FOLDER
 //
 // The stage test is one plain go test of all packages. A test that needs more skips itself there
 // and names its stage, through package testenv. The stages neighbours and faults read that from the
 // events in FOLDER, run exactly those tests, and fail if one of them has not run. The stage race
-// repeats the stage test with the race detector, in the packages that have goroutines.
+// repeats the stage test with the race detector, in the packages that have goroutines and do not
+// link the whole server.
+//
+// The pieces long-go, long-integration and long-faults divide all packages among them. The piece
+// long-race runs the tests of all stages of CI with the race detector.
 //
 // Each stage writes the events of go test to FOLDER/go-STAGE.json, and its failed tests, with the
 // commands that repeat them, to FOLDER/go-STAGE.failed.
@@ -30,11 +35,11 @@ import (
 var raceFlags = []string{"-race", "-gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false"}
 
 // packagesAtOnce is how many packages of a later stage run side by side. Their tests mostly wait.
-const packagesAtOnce = 2
+const packagesAtOnce = 3
 
 func main() {
 	if len(os.Args) != 3 {
-		fmt.Fprintln(os.Stderr, "usage: gotest test|race|neighbours|faults FOLDER")
+		fmt.Fprintln(os.Stderr, "usage: gotest STAGE FOLDER")
 		os.Exit(2)
 	}
 	if err := run(os.Args[1], os.Args[2]); err != nil {
@@ -93,6 +98,15 @@ func jobsOf(stage, folder string) ([]job, error) {
 		return deferredJobs(testenv.Neighbours, folder, packages)
 	case string(testenv.Faults):
 		return deferredJobs(testenv.Faults, folder, nil)
+	case "long-race":
+		// In these two packages, the server is a separate process.
+		return wholeJobs(raceFlags, "./...", "./test/faults", "./test/compat")
+	case "long-go":
+		return wholeJobs(nil, "./...", "./test/faults", "./test/integration")
+	case "long-integration":
+		return wholeJobs(nil, "./test/integration/...")
+	case "long-faults":
+		return wholeJobs(nil, "./test/faults")
 	}
 	return nil, fmt.Errorf("there is no stage %q", stage)
 }
@@ -115,15 +129,43 @@ func deferredJobs(stage testenv.Stage, folder string, withRace []string) (jobs [
 	return jobs, nil
 }
 
+// wholeJobs returns a job with all tests for each package that matches a pattern, except for the
+// packages in some folders.
+func wholeJobs(flags []string, pattern string, except ...string) (jobs []job, err error) {
+	listed, err := exec.Command("go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", pattern).Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w", err)
+	}
+	for path := range strings.FieldsSeq(string(listed)) {
+		pkg := strings.Replace(path, module, ".", 1)
+		contains := func(folder string) bool { return strings.HasPrefix(pkg+"/", folder+"/") }
+		if !slices.ContainsFunc(except, contains) {
+			jobs = append(jobs, job{flags: flags, packages: []string{pkg}, tests: []string{""}})
+		}
+	}
+	return jobs, nil
+}
+
+// timeout returns the time after which the tests of a package are taken to hang.
+func timeout() string {
+	if os.Getenv("TIDEWIRE_TEST_CONVERGENCE") != "" {
+		return "8h"
+	}
+	return "40m"
+}
+
 func (j job) run(found *results) error {
 	// Tests wait more than they compute, so more of them run at once than there are processors on
 	// a small machine. More than this would exhaust the connections of a package's PostgreSQL.
-	args := []string{"test", "-json", "-vet=off", "-timeout=40m", "-parallel=4"}
+	args := []string{"test", "-json", "-vet=off", "-timeout=" + timeout(), "-parallel=4"}
 	if j.tests != nil {
 		// Go's cache cannot know whether another program has changed.
 		args = append(args, "-count=1", "-run="+pattern(j.tests))
 	}
 	cmd := exec.Command("go", slices.Concat(args, j.flags, j.packages)...)
+	if !testenv.Long() {
+		cmd.Env = append(os.Environ(), testenv.OnlyOrdinary+"=1")
+	}
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {

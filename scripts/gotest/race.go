@@ -15,14 +15,14 @@ import (
 // detector in CI. make long ignores it.
 const noRace = "//testenv:norace "
 
-// racePackages returns the packages whose tests run with the race detector.
+// racePackages returns the packages whose tests run with the race detector in CI. Those that link
+// the whole server are too slow with it, and are left to make long.
 func racePackages() (packages []string, err error) {
-	listed, err := exec.Command("go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", "./...").Output()
+	listed, err := exec.Command("go", "list", "-test", "-f", `{{.ImportPath}} {{join .Deps " "}}`, "./...").Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
-	for path := range strings.FieldsSeq(string(listed)) {
-		pkg := strings.Replace(path, module, ".", 1)
+	for _, pkg := range withoutServer(string(listed)) {
 		wanted, err := wantsRace(pkg)
 		if err != nil {
 			return nil, err
@@ -32,6 +32,19 @@ func racePackages() (packages []string, err error) {
 		}
 	}
 	return packages, nil
+}
+
+// withoutServer returns the packages whose test binaries do not link the root package. Each line of
+// the list has a package or a test binary, and then all that it imports.
+func withoutServer(list string) (packages []string) {
+	for line := range strings.Lines(list) {
+		paths := strings.Fields(line)
+		tested, isTestBinary := strings.CutSuffix(paths[0], ".test")
+		if isTestBinary && !slices.Contains(paths[1:], module) {
+			packages = append(packages, strings.Replace(tested, module, ".", 1))
+		}
+	}
+	return packages
 }
 
 // wantsRace reports whether the source or the tests in a folder start goroutines, and no file has
@@ -69,7 +82,7 @@ func startsGoroutine(node ast.Node) bool {
 		return node.Sel.Name == "Go" || node.Sel.Name == "AfterFunc"
 	case *ast.ImportSpec: // These tests run goroutines that another package starts.
 		path := strings.Trim(node.Path.Value, `"`)
-		return path == module+"/internal/testenv/app" || path == "go.uber.org/goleak" || path == "testing/synctest"
+		return path == "go.uber.org/goleak" || path == "testing/synctest"
 	}
 	return false
 }

@@ -189,7 +189,7 @@ func (rs *results) describeFailures(flags []string) string {
 
 // settings returns the variables of this run that change what a test does.
 func settings() (assignments []string) {
-	for _, variable := range []string{"TIDEWIRE_TEST_FULL", "TIDEWIRE_TEST_SEED", "TIDEWIRE_TEST_POSTGRES"} {
+	for _, variable := range []string{"TIDEWIRE_TEST_LONG", "TIDEWIRE_TEST_CONVERGENCE", "TIDEWIRE_TEST_SEED", "TIDEWIRE_TEST_POSTGRES"} {
 		if value := os.Getenv(variable); value != "" {
 			assignments = append(assignments, variable+"="+value)
 		}

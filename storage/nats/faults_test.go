@@ -546,7 +546,7 @@ func TestStoresOfAClusterAreOne(t *testing.T) {
 
 // Shows C02.
 func TestStoresFarFromTheirServerAreOne(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Rare(t)
 	t.Parallel()
 	server := testenv.JetStream(t)
 	const delay = 200 * time.Millisecond
@@ -581,7 +581,7 @@ func TestStoresFarFromTheirServerAreOne(t *testing.T) {
 
 // Shows C02.
 func TestStoresAtManyServersAreOne(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Rare(t)
 	t.Parallel()
 	servers := electedCluster(t)
 	streamtest.RunShared(t, func(t *testing.T) streamtest.Shared {

@@ -23,6 +23,9 @@ func TestFeedKeepsWhatEveryFeedPromises(t *testing.T) {
 	t.Parallel()
 	for name, slot := range map[string]func(*postgres.Options){"temporary slot": func(*postgres.Options) {}, "durable slot": durable, "shared": func(*postgres.Options) {}} {
 		t.Run(name, func(t *testing.T) {
+			if name == "durable slot" {
+				testenv.Rare(t)
+			}
 			t.Parallel()
 			feedtest.Run(t, func(t *testing.T) feedtest.Driver {
 				url := testenv.Postgres(t)

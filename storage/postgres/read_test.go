@@ -143,7 +143,7 @@ func (e *env) meet(t *testing.T, stream *log, def *row.Table) (skipped, applied 
 // Shows S14 and R30.
 func TestSnapshotAndStreamMeetExactly(t *testing.T) {
 	t.Parallel()
-	rounds := testenv.Size(testenv.Quick(100, 300), 20_000)
+	rounds := testenv.Size(100, 2000)
 	e := prepare(t, `CREATE TABLE t (id int PRIMARY KEY, n int, pad text); ALTER TABLE t REPLICA IDENTITY FULL; CREATE TABLE mark (id serial PRIMARY KEY)`, func(o *postgres.Options) { o.Reads = 8 })
 	stream := &log{}
 	run(t, e.db, stream)

@@ -670,7 +670,7 @@ func TestTheStreamWaitsForEarlierCommitsToBecomeVisible(t *testing.T) {
 // epoch.
 // Shows S14.
 func TestTransactionIDsWrapAround(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Rare(t)
 	t.Parallel()
 	s := testenv.NewServer(t, "autovacuum=off")
 	exec(t, connect(t, s.URL), `VACUUM FREEZE`) // otherwise the rows of the catalog would be in the future

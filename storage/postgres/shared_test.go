@@ -191,7 +191,7 @@ func (s *stuck) Append(ctx context.Context, name string, data []byte, o stream.A
 
 // Shows C16.
 func TestALeaderThatSaysNothingIsReplaced(t *testing.T) {
-	testenv.RealTime(t)
+	testenv.Rare(t)
 	c := newCrew(t)
 	frozen := &stuck{Store: c.store}
 	_, _ = c.join(frozen)

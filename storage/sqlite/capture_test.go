@@ -208,7 +208,7 @@ func TestTheLogOfChangesIsTheTable(t *testing.T) {
 				r := newReplica(t, db, tables...)
 				var done []string
 				changed := 0
-				rounds := testenv.Quick(min(captureRounds, 40), captureRounds)
+				rounds := testenv.Size(min(captureRounds, 40), captureRounds)
 				for range rounds {
 					statements := captureTransaction(random)
 					for _, sql := range statements {

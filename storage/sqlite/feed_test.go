@@ -46,7 +46,7 @@ func untilReset(t testing.TB, r *feedtest.Recorder, n int, reason string) {
 // Shows S26, R17 and R20.
 func TestAlteredTablesBeginTheFeedAnew(t *testing.T) {
 	t.Parallel()
-	for _, tc := range []struct{ name, sql, reason string }{
+	for i, tc := range []struct{ name, sql, reason string }{
 		{"add", `ALTER TABLE t ADD COLUMN d DEFAULT 4; UPDATE t SET d = 5 WHERE id = 2`, "t was altered"},
 		{"drop", `ALTER TABLE t DROP COLUMN b; UPDATE t SET a = 'n' WHERE id = 1; INSERT OR REPLACE INTO t (id, a) VALUES (2, 'q'); DELETE FROM t WHERE id = 1; UPDATE t SET id = 7`, "t was altered"},
 		{"rename column", `ALTER TABLE t RENAME COLUMN b TO bb; UPDATE t SET bb = 5; INSERT OR REPLACE INTO t (id, bb) VALUES (2, 1)`, "t was altered"},
@@ -61,6 +61,9 @@ func TestAlteredTablesBeginTheFeedAnew(t *testing.T) {
 	} {
 		for _, running := range []bool{true, false} {
 			t.Run(fmt.Sprint(tc.name, ", running ", running), func(t *testing.T) {
+				if running != (i%2 == 0) {
+					testenv.Rare(t)
+				}
 				t.Parallel()
 				path := newPath(t)
 				o := openOther(t, path)

@@ -99,7 +99,7 @@ func TestAcknowledgedEntriesOutliveKillNine(t *testing.T) {
 		seen[name] = map[uint64]uint64{}
 	}
 	total := 0
-	for round := range testenv.Size(testenv.Quick(2, 8), 50) {
+	for round := range testenv.Size(2, 50) {
 		acks := runKilled(t, path, round)
 		total += len(acks)
 		s := openStream(t, path, sqlite.StreamOptions{Readers: 1})

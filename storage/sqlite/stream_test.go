@@ -284,7 +284,7 @@ func TestAppendsRemoveTrimmedRows(t *testing.T) {
 			t.Parallel()
 			clock := streamtest.NewClock()
 			s := newStream(t, sqlite.StreamOptions{Now: clock.Now})
-			for i := range testenv.Quick(200, 1000) {
+			for i := range testenv.Size(200, 1000) {
 				add(t, s, "a", "0123456789", stream.AppendOptions{Key: fmt.Sprint(i), Retain: retain})
 				clock.Add(time.Second)
 				h := headOf(t, s, "a")
@@ -593,7 +593,7 @@ func TestCloseWaitsForTheCommitInProgress(t *testing.T) {
 
 func TestCloseMayMeetAnyOtherCall(t *testing.T) {
 	t.Parallel()
-	for range testenv.Size(testenv.Quick(2, 5), 20) {
+	for range testenv.Size(2, 20) {
 		path := newPath(t)
 		s := openStream(t, path, sqlite.StreamOptions{MaxWaiting: 4})
 		var acknowledged atomic.Uint64

@@ -47,9 +47,7 @@ type backend struct {
 // They are installed as their reader does it, or with the packages of the system where the registry
 // cannot be reached.
 func TestBackendsDoAWriteOnce(t *testing.T) {
-	if os.Getenv("TIDEWIRE_TEST_LONG") != "1" {
-		t.Skip("installs four frameworks: TIDEWIRE_TEST_LONG=1")
-	}
+	testenv.Rare(t)
 	for _, c := range []struct{ name, installer, install, run string }{
 		{
 			"rails", "bundle",

@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -194,7 +193,7 @@ type witness struct {
 // Nodes are killed, restarted, frozen and cut off from what they share. Each message with history
 // that was acknowledged reaches every subscriber once and in one order, whichever nodes it was
 // connected to. Without history all see parts of one order. In the end all rosters are the
-// connected clients. TIDEWIRE_TEST_MINUTES is how long they fail at least. Shows C01 and C08.
+// connected clients. They fail for at least [testenv.Convergence]. Shows C01 and C08.
 func TestNodesThatFailLoseNothing(t *testing.T) {
 	t.Parallel()
 	failingNodes(t, postgresEngine(t))
@@ -214,10 +213,7 @@ func TestNodesThatFailLoseNothingWithNATS(t *testing.T) {
 
 func failingNodes(t *testing.T, shared engine) {
 	f := newFleet(t, shared)
-	rounds := 6
-	if os.Getenv("TIDEWIRE_TEST_LONG") != "" {
-		rounds = 40
-	}
+	rounds := testenv.Size(6, 10)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -300,9 +296,8 @@ func failingNodes(t *testing.T, shared engine) {
 			}
 		})
 	}
-	minutes, _ := strconv.Atoi(os.Getenv("TIDEWIRE_TEST_MINUTES"))
 	began := time.Now()
-	for round := 0; round < rounds || time.Since(began) < time.Duration(minutes)*time.Minute; round++ {
+	for round := 0; round < rounds || time.Since(began) < testenv.Convergence(t); round++ {
 		before := acked[0].Load()
 		testenv.Eventually(t, "publishing goes on", func() bool { return acked[0].Load() > before+20 })
 		m := f.nodes[f.rnd.IntN(len(f.nodes))]
@@ -673,6 +668,30 @@ func bothMove(t *testing.T, people [2]*pointer) {
 	}
 }
 
+// awaitBothPeople joins a channel until its roster has the two pointers.
+func awaitBothPeople(t *testing.T, o client.Options, channel string) {
+	t.Helper()
+	o.Logger = slog.New(slog.DiscardHandler)
+	c, err := client.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var complete atomic.Bool
+	_, err = c.Subscribe(channel, client.SubscribeOptions{
+		Presence:   &client.Presence{Data: "watcher"},
+		OnPresence: func(r client.Roster) { complete.Store(len(r.Members) == 3) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() { _ = c.Run(ctx) })
+	testenv.Eventually(t, o.URL+" knows both people", complete.Load)
+}
+
 // partNow lets people leave: the first who ends is seen to go by the other.
 func partNow(people [2]*pointer) {
 	for _, p := range people {
@@ -774,15 +793,17 @@ func TestDemoOfThreeNodes(t *testing.T) {
 	}
 	var mu sync.Mutex
 	nodes := map[string]int{} // their processes
+	var hosts []string
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
 		for lines := bufio.NewScanner(out); lines.Scan(); {
-			var name string
+			var name, host string
 			var pid int
-			if _, err := fmt.Sscanf(lines.Text(), "%s is process %d", &name, &pid); err == nil {
+			if _, err := fmt.Sscanf(lines.Text(), "%s is process %d, on http://%s", &name, &pid, &host); err == nil {
 				mu.Lock()
 				nodes[name] = pid
+				hosts = append(hosts, host)
 				mu.Unlock()
 			}
 		}
@@ -802,9 +823,8 @@ func TestDemoOfThreeNodes(t *testing.T) {
 		return at("node-1") > 0 && at("node-2") > 0 && at("node-3") > 0
 	})
 
-	people := [2]*pointer{}
-	for i := range people {
-		people[i] = newPointer(t, client.Options{URL: "ws://" + addr, Token: func(context.Context) (string, error) {
+	person := func(i int, host string) client.Options {
+		return client.Options{URL: "ws://" + host, Token: func(context.Context) (string, error) {
 			resp, err := http.Get(fmt.Sprintf("http://%s/demo/session?secret=the-secret-of-person-%d", addr, i))
 			if err != nil {
 				return "", err
@@ -812,9 +832,20 @@ func TestDemoOfThreeNodes(t *testing.T) {
 			defer func() { _ = resp.Body.Close() }()
 			var session struct{ Token string }
 			return session.Token, json.NewDecoder(resp.Body).Decode(&session)
-		}}, "demo.lobby", i)
+		}}
+	}
+	people := [2]*pointer{}
+	for i := range people {
+		people[i] = newPointer(t, person(i, addr), "demo.lobby", i)
 	}
 	bothMove(t, people)
+	// Two people on one node see each other before the other nodes have learned of them.
+	mu.Lock()
+	firstHosts := slices.Clone(hosts)
+	mu.Unlock()
+	for _, host := range firstHosts {
+		awaitBothPeople(t, person(2, host), "demo.lobby")
+	}
 	name := people[0].client.State().Node
 	old := at(name)
 	if err := syscall.Kill(old, syscall.SIGKILL); err != nil {

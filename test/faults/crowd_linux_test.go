@@ -23,7 +23,7 @@ import (
 func TestStalledAndFloodingClientsHarmNoOther(t *testing.T) {
 	healthy, stalled, flooding, lasting := 200, 200, 20, 3*time.Second
 	if os.Getenv("TIDEWIRE_TEST_LONG") != "" {
-		healthy, stalled, flooding, lasting = 1000, 1000, 100, 10*time.Minute
+		healthy, stalled, flooding, lasting = 1000, 1000, 100, max(30*time.Second, testenv.Convergence(t))
 	}
 	s := &server{t: t, addr: fmt.Sprintf("127.0.0.1:%d", freePort(t)), conf: filepath.Join(t.TempDir(), "tidewire.yaml")}
 	config := fmt.Sprintf(`

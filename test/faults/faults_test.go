@@ -32,8 +32,6 @@ const key = "e2e-backend-key-0123456789"
 
 var binary string
 
-//testenv:norace The server is a separate process.
-
 func TestMain(m *testing.M) {
 	if addr := os.Getenv(webhookAddrVariable); addr != "" {
 		fmt.Fprintln(os.Stderr, serveWebhooks(addr, os.Getenv(webhookJournalVariable)))

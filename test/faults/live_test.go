@@ -206,10 +206,7 @@ func (w *liveWorld) pass(least, most time.Duration) {
 // and compares at quiet points.
 func (w *liveWorld) run(rounds, n int, hurt func()) {
 	t := w.t
-	end := time.Time{}
-	if minutes, _ := strconv.Atoi(os.Getenv("TIDEWIRE_TEST_CONVERGENCE")); minutes > 0 {
-		end = time.Now().Add(time.Duration(minutes) * time.Minute)
-	}
+	end := time.Now().Add(testenv.Convergence(t))
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	defer work.Wait()

@@ -103,9 +103,7 @@ if url.scheme != "sqlite":
 
 // Needs Debian's python3-django and python3-psycopg2.
 func TestORMDjangoMigrate(t *testing.T) {
-	if !testenv.Long() {
-		t.Skip("part of make long")
-	}
+	testenv.Rare(t)
 	onORMDatabases(t, func(p ormProject) {
 		p.file("settings.py", djangoSettings)
 		django := func(args ...string) {
@@ -133,9 +131,7 @@ export const notes = %[1]sTable('notes', { id: integer().primaryKey(), %[2]s })
 `
 
 func TestORMDrizzlePush(t *testing.T) {
-	if !testenv.Long() {
-		t.Skip("part of make long")
-	}
+	testenv.Rare(t)
 	onORMDatabases(t, func(p ormProject) {
 		dialect := "pg"
 		if strings.HasPrefix(p.url, "sqlite:") {

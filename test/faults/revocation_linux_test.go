@@ -41,8 +41,10 @@ func TestNothingIsDeliveredAfterItsRevocation(t *testing.T) {
 	}
 	for name, startEngine := range engines {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			w := newRevocationWorld(t, startEngine(t))
-			for range testenv.Size(1, 5) {
+			end := time.Now().Add(testenv.Convergence(t))
+			for round := 0; round == 0 || time.Now().Before(end); round++ {
 				for _, i := range w.rnd.Perm(len(revocationFaults)) {
 					w.round(revocationFaults[i])
 				}

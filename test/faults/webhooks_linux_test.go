@@ -149,9 +149,7 @@ func TestWebhooksSurviveKillsOnSQLite(t *testing.T) {
 
 // Shows D12, D13, D14 and D15.
 func TestWebhooksSurviveKillsInACluster(t *testing.T) {
-	if !testenv.Long() {
-		t.Skip("takes minutes: set TIDEWIRE_TEST_LONG=1")
-	}
+	testenv.Rare(t)
 	t.Parallel()
 	for name, open := range webhookEngines {
 		t.Run(name, func(t *testing.T) {
@@ -224,7 +222,7 @@ channels: [{pattern: "room.*", guard: authenticated, presence: true, webhooks: [
 	}
 	await("the residents arrive")
 
-	for round := range testenv.Size(1, 3) {
+	for round := range testenv.Size(1, 2) {
 		victim := nodes[round%count]
 		b.kill()
 		var leaves []func()

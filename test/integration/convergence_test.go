@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -144,9 +143,9 @@ var liveActors = []string{"ann", "bob", "cyd"}
 
 func converge(t *testing.T, db *sql.DB, followed feed.Database, empty string) {
 	const writers, clients, perClient = 8, 40, 5
-	rounds, writing := testenv.Size(testenv.Quick(1, 2), 4), 700*time.Millisecond
-	minutes, _ := strconv.Atoi(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"))
-	until := time.Now().Add(time.Duration(minutes) * time.Minute)
+	rounds, writing := testenv.Size(1, 4), 700*time.Millisecond
+	soak := testenv.Convergence(t)
+	until := time.Now().Add(soak)
 	seed := testenv.Seed(t)
 
 	secret := []byte("a-secret-of-at-least-32-bytes-0123")

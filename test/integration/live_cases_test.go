@@ -459,7 +459,7 @@ func TestListsOfSpecialColumnsFollowTheDatabase(t *testing.T) {
 // A wal_sender_timeout of zero is none, and the stream is confirmed all the same.
 // Shows R04.
 func TestLogIsConfirmedWithoutAServerTimeout(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Rare(t)
 	t.Parallel()
 	pg := testenv.NewServer(t, "wal_sender_timeout=0")
 	exec, value := sqlOf(t, pg.URL)

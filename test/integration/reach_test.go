@@ -239,7 +239,7 @@ func TestReachedListsHaveEveryCommit(t *testing.T) {
 func reachAmongWriters(t *testing.T, db *sql.DB, followed feed.Database, again, lose string) {
 	rnd := testenv.Rand(t)
 	const writers, each = 4, 8
-	rounds := testenv.Quick(25, 50)
+	rounds := testenv.Size(25, 50)
 	defs := []query.Definition{
 		{Name: "routed", From: "items", Where: "grp = 1"},
 		{Name: "windowed", From: "items", Where: "grp = 1", Order: "note DESC", Limit: 10},

@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -349,6 +348,7 @@ func TestListsFollowAColumnThatIsConverted(t *testing.T) {
 // A transaction is open while the table is changed under it. What it writes before and after that
 // is in the lists when it commits.
 func TestListsFollowATransactionThatOutlivesAChange(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const table = createParts + `; CREATE TABLE late (LIKE items INCLUDING ALL); INSERT INTO late VALUES (81, 81, 1, 'late');
 		INSERT INTO items SELECT i, i, i, 'title ' || i FROM generate_series(1, 45) i WHERE i <> 30;`
@@ -454,8 +454,8 @@ func TestListsOutliveChangesOfTheSchema(t *testing.T) {
 // disturb changes the schema and rows at random, while lists are opened and closed, and looks at
 // all of them whenever it rests.
 func (w *watched) disturb(change func(rnd *rand.Rand, first bool) []string) {
-	minutes, _ := strconv.Atoi(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"))
-	until := time.Now().Add(time.Duration(minutes) * time.Minute)
+	soak := testenv.Convergence(w.t)
+	until := time.Now().Add(soak)
 	seed := testenv.Seed(w.t)
 	names := []string{"all", "dear", "titles"}
 	changes := 0

@@ -498,7 +498,7 @@ func TestSimulatedClusters(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	first := testenv.Seed(t)
-	last := first + testenv.Size(testenv.Quick[uint64](1, 3), 3000)
+	last := first + testenv.Size[uint64](1, 15)
 	log := slog.New(slog.DiscardHandler)
 	if os.Getenv("TIDEWIRE_TEST_LOG") != "" {
 		last = first + 1
@@ -545,7 +545,7 @@ func TestBanComesFirstOnANodeWithALease(t *testing.T) {
 // The engine is away for so long that every node could take every other for dead.
 // Shows C08.
 func TestRostersAreWholeAfterALongOutage(t *testing.T) {
-	testenv.Heavy(t)
+	testenv.Rare(t)
 	t.Parallel()
 	for seed := range uint64(5) {
 		simulate(t, seed, slog.New(slog.DiscardHandler), func(w *world) {
@@ -561,7 +561,7 @@ func TestRostersAreWholeAfterALongOutage(t *testing.T) {
 // said.
 // Shows C08.
 func TestNodeThatMissedALeaveForGoodForgetsWhoLeft(t *testing.T) {
-	testenv.Heavy(t)
+	testenv.Rare(t)
 	t.Parallel()
 	for seed := range uint64(10) { // with even ones the orders stay, so nobody is sent to other nodes
 		simulate(t, 2*seed, slog.New(slog.DiscardHandler), func(w *world) {

@@ -51,6 +51,9 @@ func TestDeclaredWritesFollowColumnTypes(t *testing.T) {
 		"sql":    {SQL: []string{`UPDATE things SET v = $v WHERE id = $id`}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "insert" {
+				testenv.Rare(t)
+			}
 			onDatabases(t, func(t *testing.T, db table) { followColumnTypes(t, db, w) })
 		})
 	}

@@ -22,7 +22,7 @@ const recovery = 2 * time.Minute
 func eachWorld(t *testing.T, scenario func(t *testing.T, w *world)) {
 	t.Parallel()
 	first := testenv.Seed(t)
-	for i := range testenv.Size(testenv.Quick[uint64](1, 4), 300) {
+	for i := range testenv.Size[uint64](1, 20) {
 		nodes := 3
 		if i%4 == 3 {
 			nodes = 1

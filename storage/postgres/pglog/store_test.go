@@ -350,7 +350,7 @@ func TestStoreEndsWhileItsServerIsSilent(t *testing.T) {
 // A process that serves the outbox and is frozen loses its place.
 // Shows C04.
 func TestFrozenProcessDoesNotKeepTheOutbox(t *testing.T) {
-	testenv.RealTime(t)
+	testenv.Rare(t)
 	t.Parallel()
 	server := testenv.Postgres(t)
 	s := open(t, pglog.Options{URL: server})

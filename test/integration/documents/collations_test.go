@@ -12,6 +12,7 @@ import (
 )
 
 func TestDocumentsWithASharedKeyStayApart(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const exact, overridden = "text PRIMARY KEY", "text COLLATE NOCASE, PRIMARY KEY (id COLLATE BINARY)"
 	for name, c := range map[string]struct {

@@ -66,9 +66,7 @@ func TestAReplyContinuesThroughARestartOfRedis(t *testing.T) {
 }
 
 func TestAReplyContinuesThroughAFailoverOfRedis(t *testing.T) {
-	if !testenv.Long() {
-		t.Skip("set TIDEWIRE_TEST_LONG=1")
-	}
+	testenv.Rare(t)
 	t.Parallel()
 	master := testenv.Redis(t, "--repl-diskless-sync-delay", "0")
 	host, port, _ := strings.Cut(master.Addr, ":")

@@ -177,7 +177,7 @@ func TestQueriesAgreeUnderConcurrentWriters(t *testing.T) {
 		})}
 		check(t, e.Declare(counters("debits")), e.Declare(counters("credits")))
 		debits := e.open("debits", "", 1)
-		for range testenv.Size(testenv.Quick(4, 12), 300) {
+		for range testenv.Size(4, 40) {
 			start := state{rows: brief(debits)}
 			var credits *live.Entry
 			var before, first, after string

@@ -44,6 +44,7 @@ func (p *rawPage) nextChanges() (keys []int) {
 }
 
 func TestALookupThatIsAheadOfTheFeedSplitsNoTransaction(t *testing.T) {
+	testenv.Rare(t)
 	const insert, rewrite = "INSERT INTO task VALUES (22, 1, 8)", "DELETE FROM task WHERE id = 20; INSERT INTO task VALUES (20, 1, 8)"
 	for name, c := range map[string]struct {
 		setup, delivered, withheld string

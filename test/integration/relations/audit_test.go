@@ -112,7 +112,7 @@ func TestAuditsFindNoDifferenceUnderConcurrentWrites(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		s := openShop(t, db, live.Options{Audit: 2 * time.Millisecond})
 		entries := []*live.Entry{s.open("orders", "", 1), s.open("total", "", 1), s.open("groups", "", 1)}
-		audits := testenv.Size[uint64](8, 100)
+		audits := testenv.Size[uint64](8, 25)
 		var writers sync.WaitGroup
 		for writer := range 2 {
 			writers.Go(func() {

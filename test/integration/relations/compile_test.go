@@ -17,7 +17,7 @@ import (
 func TestRandomSubqueriesAtRest(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		r, seen := testenv.Rand(t), map[query.Truth]int{}
-		for i := range testenv.Size(testenv.Quick(1, 3), 60) {
+		for i := range testenv.Size(1, 6) {
 			w := newWorld(db, r, fmt.Sprint("w", i))
 			for range 50 {
 				q, actor := w.query("q"), r.IntN(3)

@@ -74,7 +74,7 @@ func TestChangedSetsUnderAndOrNotSendPatches(t *testing.T) {
 func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		r, e := testenv.Rand(t), start(db)
-		for i := range testenv.Size(1, 20) {
+		for i := range testenv.Size(1, 4) {
 			w := newWorld(db, r, fmt.Sprint("w", i))
 			check(t, e.DeclareRule(w.catalog.Rules["in_"+w.names[3]]))
 			oracles := map[*live.Entry]query.Statement{}

@@ -3,9 +3,7 @@ package relations_test
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -37,11 +35,11 @@ func (w *world) transaction(r *rand.Rand) string {
 // After concurrent writers, late reads and killed connections, each actor has the right result.
 // TIDEWIRE_TEST_CONVERGENCE is the minutes of a longer run.
 func TestRandomRulesUnderConcurrentWriters(t *testing.T) {
-	minutes, _ := strconv.Atoi(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"))
+	soak := testenv.Convergence(t)
 	onBoth(t, func(t *testing.T, db *database) {
 		r, e, i := testenv.Rand(t), start(db), 0
 		defer func() { t.Logf("%d schemas", i) }()
-		for end := time.Now().Add(time.Duration(minutes) * time.Minute); i < testenv.Size(testenv.Quick(1, 2), 20) || time.Now().Before(end); i++ {
+		for end := time.Now().Add(soak); i < testenv.Size(1, 3) || time.Now().Before(end); i++ {
 			converge(t, db, e, newWorld(db, r, fmt.Sprint("w", i)))
 		}
 	})
@@ -58,7 +56,7 @@ func converge(t *testing.T, db *database, e *engine, w *world) {
 	actors := map[*live.Entry]int{}
 	twins := map[*live.Entry]string{}
 	var entries []*live.Entry
-	for i := range 8 {
+	for i := range testenv.Size(4, 8) {
 		def := w.query(fmt.Sprint(w.names[0], "q", i)).Definition
 		def.Limit = pick(w.Rand, 0, 2)
 		if i%2 == 1 {
@@ -94,7 +92,7 @@ func converge(t *testing.T, db *database, e *engine, w *world) {
 		}
 	}
 	entries = append(entries, pinned...)
-	for round := range 12 {
+	for round := range testenv.Size(8, 12) {
 		release := func() {}
 		if round%5 == 3 {
 			release = e.holdReads()

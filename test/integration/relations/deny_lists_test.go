@@ -2,9 +2,11 @@ package relations_test
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -40,6 +42,7 @@ func startBoards(db *database, banVisible string, set query.Set) *engine {
 }
 
 func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
+	ordinary := []string{"an entity for moderators", "a list for all users", "admins of a tenant", "own mutes"}
 	for name, c := range map[string]struct {
 		visible string
 		set     query.Set
@@ -98,6 +101,9 @@ func TestABanAppliesToAUserWhoMayNotReadIt(t *testing.T) {
 		"rows that would grant":     {moderates, query.Set{SQL: "SELECT 1 UNION SELECT 2 EXCEPT " + ownBans}, "3 4"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if !slices.Contains(ordinary, name) {
+				testenv.Rare(t)
+			}
 			onBoth(t, func(t *testing.T, db *database) {
 				db.exec(bansDDL)
 				e := startBoards(db, c.visible, c.set)

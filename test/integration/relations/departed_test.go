@@ -26,7 +26,7 @@ func TestARowWhoseRemovalIsHeldIsRevokedAtOnce(t *testing.T) {
 		"behind a limit":        {"first", []string{move + "; INSERT INTO task VALUES (0, 1, 1)"}, hideTask1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onProjects(t, func(t *testing.T, l projects) {
+			onProjects(t, "proved", func(t *testing.T, l projects) {
 				if l.evaluated && c.query != "plain" {
 					t.Skip("this result needs a read too, so nothing is held")
 				}
@@ -47,7 +47,7 @@ func TestARowWhoseRemovalIsHeldIsRevokedAtOnce(t *testing.T) {
 }
 
 func TestAnIncludeOfARowWhoseRemovalIsHeldIsRevokedAtOnce(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	onProjects(t, "shared", func(t *testing.T, l projects) {
 		p := l.openBoth("annotated", "counted", 1, 2)
 		l.stopReads()
 		l.Exec(leaveAndMove)
@@ -59,7 +59,7 @@ func TestAnIncludeOfARowWhoseRemovalIsHeldIsRevokedAtOnce(t *testing.T) {
 
 // The feed matches the revocation before the list has applied the removal.
 func TestARevocationThatOvertakesAHeldRemovalEndsItsWait(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	onProjects(t, "own", func(t *testing.T, l projects) {
 		if l.evaluated {
 			t.Skip("a policy function is called only in a read here")
 		}
@@ -74,7 +74,7 @@ func TestARevocationThatOvertakesAHeldRemovalEndsItsWait(t *testing.T) {
 }
 
 func TestAMoveStaysWholeWhileOthersLoseAccess(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	onProjects(t, "shared", func(t *testing.T, l projects) {
 		p := l.openWith("counted", 1, 2)
 		resume := l.stopReads()
 		l.commitAndAwaitFeed(leaveAndMove)
@@ -91,7 +91,7 @@ func TestAMoveStaysWholeWhileOthersLoseAccess(t *testing.T) {
 
 // The second commit concerns a single list, and yet must not overtake the first.
 func TestARowWhoseRemovalIsHeldEntersNoOtherListBefore(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	onProjects(t, "negated", func(t *testing.T, l projects) {
 		if l.evaluated || l.byTeam {
 			t.Skip("the second commit needs a read too")
 		}
@@ -110,7 +110,7 @@ func TestARowWhoseRemovalIsHeldEntersNoOtherListBefore(t *testing.T) {
 }
 
 func TestARowThatIsReplacedByAHiddenOneWaitsForNothing(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	onProjects(t, "own", func(t *testing.T, l projects) {
 		replace := "DELETE FROM task WHERE id = 1; INSERT INTO task VALUES (1, 3, 1)"
 		if l.Kind == app.SQLite {
 			replace = "INSERT OR REPLACE INTO task VALUES (1, 3, 1)"

@@ -18,8 +18,6 @@ import (
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
-//testenv:norace The oracles are too slow with the detector, which other tests of the engine have.
-
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 
 var quiet = slog.New(slog.DiscardHandler)

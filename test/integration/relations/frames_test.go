@@ -172,7 +172,7 @@ func TestEditsGiveTheRowsOfPlainPatches(t *testing.T) {
 		edited[name] = follow(n, "ann", name, input)
 	}
 	rnd := testenv.Rand(t)
-	for range testenv.Size(25, 1000) {
+	for range testenv.Size(25, 100) {
 		var statements []string
 		for range 1 + rnd.IntN(3) {
 			id, chat := 1+rnd.IntN(40), 1+rnd.IntN(3)

@@ -79,7 +79,8 @@ func (a *annsTasks) write() string {
 
 // No read returns during a round and no wait times out, so only the server can end one.
 func TestHoldingFramesNeverKeepsAHiddenRow(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	testenv.Rare(t)
+	onProjects(t, everyRule, func(t *testing.T, l projects) {
 		p := l.openWith("counted", 1, 2)
 		for _, name := range []string{"annotated", "policed"} {
 			p.askForLane(name, 2, 1, "null")

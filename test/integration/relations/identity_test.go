@@ -74,7 +74,7 @@ func measureIdentity(t *testing.T, identity string, def query.Definition) (costs
 }
 
 func TestDefaultIdentityRereadsNoMoreThanFull(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Rare(t)
 	t.Parallel()
 	for name, def := range map[string]query.Definition{
 		"search":  {SQL: "SELECT id, title FROM issues WHERE to_tsvector('english', title) @@ websearch_to_tsquery('english', 'crash') ORDER BY id DESC LIMIT 20"},

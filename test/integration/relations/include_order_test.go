@@ -71,7 +71,7 @@ func TestOrderByAnIncludeEqualsTheDatabase(t *testing.T) {
 		for order := range sortedBoardSQL {
 			first[order] = b.open("sorted", fmt.Sprintf(`{"p":1,"order":%q}`, order), 1)
 		}
-		for step := range testenv.Size(testenv.Quick(6, 16), 400) {
+		for step := range testenv.Size(6, 30) {
 			issue, n := 1+rng.IntN(issues+1), 1+rng.IntN(5)
 			b.db.exec(fmt.Sprintf([]string{
 				"INSERT INTO comment VALUES (5000 + %[3]d, %[1]d, %[2]d)",

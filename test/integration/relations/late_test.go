@@ -327,7 +327,7 @@ func TestRowsThatMoveInBurstsAreInExactlyOneList(t *testing.T) {
 func TestRowsThatMoveInBurstsAreInOneListUnderEveryKindOfRule(t *testing.T) {
 	for _, columns := range [][]string{{"lane"}, {"lane", "project"}} {
 		t.Run(fmt.Sprint(columns), func(t *testing.T) {
-			onProjects(t, func(t *testing.T, l projects) {
+			onProjects(t, "shared", func(t *testing.T, l projects) {
 				p := l.openWith("counted", 1, 2)
 				for i, name := range []string{"annotated", "policed"} {
 					p.askForLane(name, 2, i+1, "null")

@@ -13,6 +13,7 @@ import (
 
 // This is [TestEachFrameIsAStateThatItsActorMaySee] for [workspace.hasExactKeys].
 func TestEachFrameIsAStateWithLooseReferences(t *testing.T) {
+	testenv.Rare(t)
 	runTrials(t, []string{"sqlite"}, func(tr *trial, seed uint64, rounds int) {
 		tr.workspace = &workspace{Rand: testenv.NewRand(seed, 5), engine: row.SQLite, shareable: seed%3 != 0, sharesKeys: true, hasExactKeys: true}
 		tr.generate()
@@ -102,6 +103,7 @@ func TestARuleFollowsTheForeignKeyOfALooseReference(t *testing.T) {
 }
 
 func TestAnIncludeFollowsTheForeignKeyOfALooseReference(t *testing.T) {
+	testenv.Rare(t)
 	withLooseReferences(t, func(t *testing.T, db *database, e *engine) {
 		declareTables(t, e, "page", "note", "tag")
 		type included struct{ ID int }
@@ -140,6 +142,7 @@ func TestAnIncludeFollowsTheForeignKeyOfALooseReference(t *testing.T) {
 
 // SQLite checks foreign keys only on connections that ask for it, so a reference may be misspelled.
 func TestAMisspelledReferenceKeepsItsRowIfTheSchemaSaysSo(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ key, reference, index, rule, want string }{
 		"no foreign key":   {"", "", "", "page IN VISIBLE page", "5"},
@@ -165,6 +168,7 @@ func TestAMisspelledReferenceKeepsItsRowIfTheSchemaSaysSo(t *testing.T) {
 }
 
 func TestARuleFollowsANewForeignKeyOfALooseReference(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t, testenv.Postgres(t))
 	db.exec(`CREATE TABLE page (id integer, code varchar(9) PRIMARY KEY); CREATE TABLE note (id integer PRIMARY KEY, page char(3));

@@ -72,7 +72,7 @@ func TestMemoryHoldsOnlyTheColumnsThatAreRead(t *testing.T) {
 
 // The test measures the heap, so it does not run in parallel.
 func TestRelatedBytesFollowTheHeap(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Rare(t)
 	db := openPostgres(t, testenv.Postgres(t))
 	s := openShop(t, db, live.Options{Linger: -1})
 	db.exec(`INSERT INTO orders SELECT generate_series(3, 100); INSERT INTO line SELECT i, 1 + i % 100, 1 + i % 2, i FROM generate_series(2, 5000) i;

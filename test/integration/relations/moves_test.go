@@ -42,7 +42,20 @@ type projects struct {
 	deciding  *sync.RWMutex // stops the policy of the query "policed" while it is locked
 }
 
-func onProjects(t *testing.T, test func(*testing.T, projects)) {
+// everyRule lets [onProjects] run all forms of the rule in make test.
+const everyRule = ""
+
+// onProjects runs a test under each form of the rule. All but the ordinary one are left to make
+// long, so the tests name different ones.
+func onProjects(t *testing.T, ordinary string, test func(*testing.T, projects)) {
+	under := func(name string, run func(*testing.T)) {
+		t.Run(name, func(t *testing.T) {
+			if ordinary != everyRule && ordinary != name {
+				testenv.Rare(t)
+			}
+			run(t)
+		})
+	}
 	testenv.Extend(t, timing.MaxLate)
 	testenv.Extend(t, timing.RevokeAfter)
 	const unbanned = "NOT EXISTS (SELECT 1 FROM ban WHERE ban.project = task.project AND who = $actor.id)"
@@ -51,13 +64,13 @@ func onProjects(t *testing.T, test func(*testing.T, projects)) {
 		"shared": {pinned, inOwnProject}, "own": {ranged, inOwnProject}, "negated": {pinned, unbanned},
 		"proved": {ranged, inOwnTeam},
 	} {
-		t.Run(name, func(t *testing.T) {
+		under(name, func(t *testing.T) {
 			app.OnDatabases(t, func(t *testing.T, db *app.Database) {
 				test(t, startProjects(t, db, form.where, tidewire.Entity{Visible: form.visible}))
 			})
 		})
 	}
-	t.Run("evaluated", func(t *testing.T) {
+	under("evaluated", func(t *testing.T) {
 		test(t, startProjects(t, app.NewDatabase(t, app.Postgres), pinned, tidewire.Entity{RowSecurity: true, EvaluatePolicies: true}))
 	})
 }
@@ -152,7 +165,7 @@ func (l projects) openBoth(first, name string, project, lane int) *rawPage {
 func TestAMovedRowIsInOneListUnderEveryKindOfRule(t *testing.T) {
 	for name, to := range map[string]struct{ project, lane int }{"lane": {1, 2}, "project": {2, 1}, "empty project": {4, 1}} {
 		t.Run(name, func(t *testing.T) {
-			onProjects(t, func(t *testing.T, l projects) {
+			onProjects(t, everyRule, func(t *testing.T, l projects) {
 				if l.byTeam && to.project == 4 {
 					t.Skip("both lists wait for the proof, and either may get it first")
 				}
@@ -186,7 +199,7 @@ func TestAMoveIntoAnEmptyListIsWholeOnceItsProofIsRead(t *testing.T) {
 }
 
 func TestATotalFollowsAMoveBetweenProjectsInTheSameFrame(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	onProjects(t, "shared", func(t *testing.T, l projects) {
 		p := l.openWith("counted", 2, 1)
 		p.askForLane("total", 1, 1, "null")
 		p.want("subscribed", "snapshot")
@@ -211,7 +224,7 @@ func TestAMoveIsWholeUnlessItsCommitRevokes(t *testing.T) {
 		"in a large transaction":    {"plain", bulk, hide},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onProjects(t, func(t *testing.T, l projects) {
+			onProjects(t, "own", func(t *testing.T, l projects) {
 				if l.evaluated && c.sql == dismissBob {
 					t.Skip("only PostgreSQL knows whose access a membership decides")
 				}
@@ -224,7 +237,7 @@ func TestAMoveIsWholeUnlessItsCommitRevokes(t *testing.T) {
 			})
 		})
 		t.Run(name+", revoking", func(t *testing.T) {
-			onProjects(t, func(t *testing.T, l projects) {
+			onProjects(t, "own", func(t *testing.T, l projects) {
 				if l.evaluated && c.sql == dismissBob {
 					t.Skip("both lists need a read")
 				}
@@ -252,7 +265,7 @@ func TestAMoveThatRevokesWaitsForNothing(t *testing.T) {
 		"hidden while it waits":      {query: "counted", project: 2, move: toProject2, after: toProject3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onProjects(t, func(t *testing.T, l projects) {
+			onProjects(t, "negated", func(t *testing.T, l projects) {
 				p := l.openWith(c.query, c.project, 1)
 				l.stopReads()
 				check(t, l.Begin(c.move).Commit())
@@ -287,7 +300,7 @@ func TestAListThatHasJustLostAccessProvesNothing(t *testing.T) {
 }
 
 func TestARevocationByAColumnThatIsNotSelectedWaitsForNothing(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	onProjects(t, "shared", func(t *testing.T, l projects) {
 		p := openRawPage(t, l.url, "ann")
 		p.askForLane("keys", 1, 1, "null")
 		p.want("subscribed", "snapshot")
@@ -305,7 +318,7 @@ func TestARevocationByAColumnThatIsNotSelectedWaitsForNothing(t *testing.T) {
 }
 
 func TestARowThatIsRevokedOnItsWayToAnotherLaneLeavesAtOnce(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	onProjects(t, "own", func(t *testing.T, l projects) {
 		p := l.openWith("counted", 1, 2)
 		l.stopReads()
 		l.Exec("UPDATE task SET lane = 2 WHERE id = 1")
@@ -316,7 +329,7 @@ func TestARowThatIsRevokedOnItsWayToAnotherLaneLeavesAtOnce(t *testing.T) {
 }
 
 func TestAResubscriptionSaysWhetherItMayRevoke(t *testing.T) {
-	onProjects(t, func(t *testing.T, l projects) {
+	onProjects(t, "shared", func(t *testing.T, l projects) {
 		for _, step := range []struct {
 			write    string
 			harmless bool

@@ -3,9 +3,7 @@ package relations_test
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -39,7 +37,7 @@ func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 func runTrials(t *testing.T, names []string, run func(tr *trial, seed uint64, rounds int)) {
 	testenv.Slow(t)
 	t.Parallel()
-	minutes, _ := strconv.ParseFloat(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"), 64)
+	soak := testenv.Convergence(t)
 	variants := map[string]struct {
 		open opener
 		form ruleForm
@@ -55,14 +53,11 @@ func runTrials(t *testing.T, names []string, run func(tr *trial, seed uint64, ro
 			t.Parallel()
 			var total trialCounts
 			first := testenv.Seed(t)
-			end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
-			for seed := first; !t.Failed() && (seed < first+testenv.Size(testenv.Quick[uint64](1, 2), 20) || time.Now().Before(end)); seed++ {
-				rounds := 8
-				if seed%4 == 3 {
+			end := time.Now().Add(soak)
+			for seed := first; !t.Failed() && (seed < first+testenv.Size[uint64](1, 4) || time.Now().Before(end)); seed++ {
+				rounds := testenv.Size(3, 8)
+				if soak > 0 && seed%4 == 3 {
 					rounds = 40
-				}
-				if variant.form != handWritten && minutes == 0 {
-					rounds = testenv.Quick(3, rounds)
 				}
 				t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { run(newTrial(t, seed, variant.open, variant.form, &total), seed, rounds) })
 			}

@@ -78,7 +78,7 @@ func TestResultsFollowTheDatabaseDuringAndAfterADelayOfTheFeed(t *testing.T) {
 				}[rng.IntN(4)])
 			}
 		}
-		for range testenv.Size(testenv.Quick(1, 3), 100) {
+		for range testenv.Size(1, 5) {
 			func() {
 				gate.Lock()
 				defer gate.Unlock()

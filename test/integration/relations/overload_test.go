@@ -81,6 +81,7 @@ func (o *overloadable) makeNoiseUntil(what string, reached func(live.Stats) bool
 // Openings pile up while a node falls behind. Each of them would otherwise get a copy of its own,
 // which is read again and again until the overload has ended.
 func TestOverloadedNodeDelaysOpeningsInProgress(t *testing.T) {
+	testenv.Rare(t)
 	testenv.Extend(t, timing.FeedSilence)
 	aloneOnBoth(t, func(t *testing.T, db *database) {
 		o := newOverloadable(t, db)

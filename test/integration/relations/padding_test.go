@@ -8,6 +8,7 @@ import (
 )
 
 func TestIncludeByAPaddedColumnTellsTextKeysApart(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t, testenv.Postgres(t))
 	db.exec(`CREATE TABLE page (id integer PRIMARY KEY, slug text UNIQUE); CREATE TABLE tag (id integer PRIMARY KEY);
@@ -36,6 +37,7 @@ func TestIncludeByAPaddedColumnTellsTextKeysApart(t *testing.T) {
 
 // An application may store a padded key in a text column as it has read it.
 func TestIncludeFindsAPaddedKeyByItsCopy(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t, testenv.Postgres(t))
 	db.exec(`CREATE TABLE land (id char(3) PRIMARY KEY, code char(3) UNIQUE);

@@ -161,9 +161,7 @@ func TestRelativeTimeLiteralsAssumeEveryMinute(t *testing.T) {
 }
 
 func TestRelativeTimeLiteralsFollowTheClock(t *testing.T) {
-	if !testenv.Long() {
-		t.Skip("waits a minute for the assumed interval: run make long")
-	}
+	testenv.Rare(t)
 	t.Parallel()
 	db, e := startTodo(t)
 	db.exec("INSERT INTO todo (id, at) VALUES (1, now() + interval '20 seconds')")

@@ -37,6 +37,7 @@ func TestReplacedViewTakesItsRowsFromResults(t *testing.T) {
 }
 
 func TestUnchangedViewCausesNoReads(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *database) {
 		db.exec("CREATE TABLE notes (id integer PRIMARY KEY); INSERT INTO notes VALUES (1); CREATE VIEW shown AS SELECT id FROM notes")
 		db.table("notes")

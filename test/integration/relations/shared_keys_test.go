@@ -16,6 +16,7 @@ import (
 
 // This is [TestEachFrameIsAStateThatItsActorMaySee] for [workspace.sharesKeys].
 func TestEachFrameIsAStateWithASharedKey(t *testing.T) {
+	testenv.Rare(t)
 	runTrials(t, []string{"sqlite"}, func(tr *trial, seed uint64, rounds int) {
 		tr.workspace = &workspace{Rand: testenv.NewRand(seed, 4), engine: row.SQLite, shareable: seed%3 != 0, sharesKeys: true}
 		tr.generate()
@@ -57,6 +58,7 @@ func TestListsFollowRowsWithASharedKey(t *testing.T) {
 }
 
 func TestListsFollowAMigrationToASharedKey(t *testing.T) {
+	testenv.Rare(t)
 	db, e := openSharedKeys(t)
 	const recreate = "DROP TABLE stock; CREATE TABLE stock (id text COLLATE NOCASE NOT NULL, note text, PRIMARY KEY (id COLLATE %s));"
 	db.exec(fmt.Sprintf(recreate, "NOCASE"))
@@ -69,6 +71,7 @@ func TestListsFollowAMigrationToASharedKey(t *testing.T) {
 }
 
 func TestCursorsTellRowsWithASharedKeyApart(t *testing.T) {
+	testenv.Rare(t)
 	_, e := openSharedKeys(t)
 	for order, ids := range map[string]string{"id": "A a B", "id DESC": "B A a", "id COLLATE BINARY": "A B a", "note": "a A B"} {
 		name := strings.ReplaceAll(order, " ", "")
@@ -86,6 +89,7 @@ func TestCursorsTellRowsWithASharedKeyApart(t *testing.T) {
 }
 
 func TestTheLongestOrderHasACursorWithASharedKey(t *testing.T) {
+	testenv.Rare(t)
 	db, e := openSharedKeys(t)
 	columns := strings.Fields("c d e f g h i")
 	from := `"id": "a"`
@@ -98,6 +102,7 @@ func TestTheLongestOrderHasACursorWithASharedKey(t *testing.T) {
 }
 
 func TestSearchTellsRowsWithASharedKeyApart(t *testing.T) {
+	testenv.Rare(t)
 	db, e := openSharedKeys(t)
 	db.exec("CREATE VIRTUAL TABLE stock_fts USING fts5(id UNINDEXED, note); INSERT INTO stock_fts SELECT * FROM stock")
 	check(t, e.DeclareOver("stock", query.Definition{Name: "find", Where: "search(note, $q)"}, nil))
@@ -107,6 +112,7 @@ func TestSearchTellsRowsWithASharedKeyApart(t *testing.T) {
 
 // No foreign key is declared, so a reference matches every spelling.
 func TestIncludesFindAllRowsWithASharedKey(t *testing.T) {
+	testenv.Rare(t)
 	db, e := openSharedKeys(t)
 	db.exec(`CREATE TABLE shops (id integer PRIMARY KEY);
 		CREATE TABLE offers (id integer PRIMARY KEY, shop integer, stock text COLLATE NOCASE);
@@ -135,6 +141,7 @@ func TestIncludesFindAllRowsWithASharedKey(t *testing.T) {
 }
 
 func TestScansTellRowsWithASharedKeyApart(t *testing.T) {
+	testenv.Rare(t)
 	db, _ := openSharedKeys(t)
 	table := db.table("stock")
 	check(t, db.Read(t.Context(), func(s feed.Snapshot) error {
@@ -152,6 +159,7 @@ func TestScansTellRowsWithASharedKeyApart(t *testing.T) {
 }
 
 func TestEntitiesTellRowsWithASharedKeyApart(t *testing.T) {
+	testenv.Rare(t)
 	db, e := openSharedKeys(t)
 	check(t, e.DeclareEntity(live.Entity{Name: "lower", From: "stock", Visible: "note = 'lower'"}),
 		e.DeclareEntity(live.Entity{Name: "editable", From: "stock", Write: "note = 'lower'"}))
@@ -177,6 +185,7 @@ func TestEntitiesTellRowsWithASharedKeyApart(t *testing.T) {
 }
 
 func TestAnIncludeWithASharedKeyKeepsItsRule(t *testing.T) {
+	testenv.Rare(t)
 	_, e := openSharedKeys(t)
 	includes := map[string]query.Include{"details": {Count: "detail", By: "id"}}
 	check(t, e.DeclareEntity(live.Entity{Name: "lower", From: "stock", Visible: "note = 'lower'"}),
@@ -188,6 +197,7 @@ func TestAnIncludeWithASharedKeyKeepsItsRule(t *testing.T) {
 }
 
 func TestClientsGetTheUsualOrderOfASharedKey(t *testing.T) {
+	testenv.Rare(t)
 	db, _ := openSharedKeys(t)
 	q := must(query.Compile(query.Definition{Name: "q"}, db.table("stock")))
 	if got := q.Ordering().Keys; !slices.Equal(got, []query.OrderingKey{{Column: "id", Nulls: "first"}}) {

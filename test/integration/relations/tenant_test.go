@@ -247,6 +247,7 @@ func TestIncludeThatStaysVisibleSurvivesASlowFetch(t *testing.T) {
 }
 
 func TestProofWithTooManyRowsFallsBack(t *testing.T) {
+	testenv.Rare(t)
 	withTenants(t, func(t *testing.T, b *board) {
 		messages, inbox := b.open("messages", "", 2), b.open("inbox", "", 2)
 		entries := []*live.Entry{messages, inbox}

@@ -251,7 +251,7 @@ func TestRandomTotalsEqualTheDatabase(t *testing.T) {
 			def.Entity = "entry"
 			entries = append(entries, must(e.try(def, "")))
 		}
-		r, rounds := testenv.Rand(t), testenv.Size(testenv.Quick(10, 30), 2000)
+		r, rounds := testenv.Rand(t), testenv.Size(10, 60)
 		for round := range rounds {
 			if round == rounds/2 { // From here on, no result keeps the rows of its source.
 				db.addEntries(sqlinfo.MaxWatchedRows+1, "1, 2, 1")

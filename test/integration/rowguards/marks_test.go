@@ -30,6 +30,7 @@ func (n *node) openedNotice() string {
 }
 
 func TestMarksSayNothingOfColumnsThatTheUserCannotRead(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		entity    tidewire.Entity
@@ -76,6 +77,7 @@ func marksIn(t *testing.T, db *app.Database, opts tidewire.Options) string {
 }
 
 func TestMarksCannotBeComputedFromAGuess(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for edits, open := range map[string]func(testing.TB) *app.Database{
 		editsTable: openSQLite,
@@ -99,6 +101,7 @@ func TestMarksCannotBeComputedFromAGuess(t *testing.T) {
 }
 
 func TestStoreKeepsTheSecretOfMarksIfTheDatabaseRefusesIt(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, opts := openPostgres(t), tidewire.Options{Streams: newRemoteStore()}
 	db.Exec(`CREATE TABLE edits (id serial PRIMARY KEY, page integer NOT NULL REFERENCES projects, data bytea);
@@ -111,6 +114,7 @@ func TestStoreKeepsTheSecretOfMarksIfTheDatabaseRefusesIt(t *testing.T) {
 }
 
 func TestOpeningBehindALockIsRecordedAfterwards(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT '2020-01-01 10:11:12';" + editsTable + ";" + secretEdit)

@@ -93,16 +93,14 @@ func randomChange(r *rand.Rand) (sql string, adds bool) {
 
 func TestExactlyTheMembersGetEachMessage(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *app.Database) {
-		runOracle(t, db, startCluster(t, db, 3), testenv.Size(testenv.Quick(15, 40), 2000))
+		runOracle(t, db, startCluster(t, db, 3), testenv.Size(15, 100))
 	})
 }
 
 // The feeds stall for long enough that reads take their place, and then deliver what is old.
 func TestExactlyTheMembersGetEachMessageWhileFeedsComeAndGo(t *testing.T) {
-	steps := testenv.Size(0, 120)
-	if steps == 0 {
-		t.Skip("takes minutes; set TIDEWIRE_TEST_LONG")
-	}
+	testenv.Rare(t)
+	const steps = 40
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		nodes := startClusterWith(t, db, 2, tidewire.Options{IdleTimeout: time.Hour})
 		ctx, cancel := context.WithCancel(t.Context())

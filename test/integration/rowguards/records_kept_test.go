@@ -37,6 +37,7 @@ func (n *node) settleDeleted(kind, name string) {
 }
 
 func TestRecordLastsAsLongAsAnObjectOfAnEarlierVersion(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	var ahead atomic.Int64
 	db := openPostgres(t)
@@ -52,6 +53,7 @@ func TestRecordLastsAsLongAsAnObjectOfAnEarlierVersion(t *testing.T) {
 }
 
 func TestStreamFromBeforeTheRowGuardIsProtected(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, opts := openSQLite(t), tidewire.Options{Streams: stream.NewMemory(stream.MemoryOptions{})}
 	startWith(t, db.Open(app.OpenOptions{}), opts, func(n *tidewire.Node) {
@@ -66,6 +68,7 @@ func TestStreamFromBeforeTheRowGuardIsProtected(t *testing.T) {
 }
 
 func TestRecordsDoNotEvictEachOtherFromMemory(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openSQLite(t), stream.NewMemory(stream.MemoryOptions{})
 	n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
@@ -95,6 +98,7 @@ func recordsBeside(store stream.Store) stream.Store {
 }
 
 func TestFullFileKeepsRecordsAndLosesNoDataToThem(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	store := openFile(t, sqlite.StreamOptions{MaxBytes: 100_000})
 	put := func(name string, size int) {
@@ -124,6 +128,7 @@ func TestFullFileKeepsRecordsAndLosesNoDataToThem(t *testing.T) {
 
 // Each node here has a new store, as after a restart in memory or a year without use.
 func TestRecordOfADocumentLastsAsLongAsItsEdits(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const reuse = "PRAGMA foreign_keys = OFF;" + deleteSeven + "; INSERT INTO projects VALUES (7, 'mine', 'other', CURRENT_TIMESTAMP)"
 	for change, status := range map[string]int{reuse: http.StatusForbidden, "UPDATE projects SET org = 'other'": http.StatusOK} {
@@ -140,6 +145,7 @@ func TestRecordOfADocumentLastsAsLongAsItsEdits(t *testing.T) {
 }
 
 func TestDocumentOpensWhileTheDatabaseTakesNoRecord(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + ";" + secretEdit)
@@ -152,6 +158,7 @@ func TestDocumentOpensWhileTheDatabaseTakesNoRecord(t *testing.T) {
 }
 
 func TestGenerationLastsAsLongAsItsRow(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		edits, table := editsTable, "_tidewire_leftovers"
 		if db.Open(app.OpenOptions{}).Engine() != row.SQLite {

@@ -114,6 +114,7 @@ func (n *node) wantAfterSweep(t *testing.T, store stream.Store, after time.Durat
 }
 
 func TestRecordGoesWithTheLastObjectOfItsRow(t *testing.T) {
+	testenv.Rare(t)
 	onEachStore(t, func(t *testing.T, store stream.Store) {
 		for pattern, names := range map[string][]string{"notes.{id}": {"notes.7"}, "notes.{id}.{part}": {"notes.7.a", "notes.7.b"}} {
 			db := openSQLite(t)
@@ -134,6 +135,7 @@ func TestRecordGoesWithTheLastObjectOfItsRow(t *testing.T) {
 }
 
 func TestSweepKeepsWhatIsWithheldUntilTheStoreLosesIt(t *testing.T) {
+	testenv.Rare(t)
 	onEachStore(t, func(t *testing.T, store stream.Store) {
 		earlier := make([]logbatch.Entry, 1100) // These fill the first page of names.
 		for i := range earlier {
@@ -158,6 +160,7 @@ func TestSweepKeepsWhatIsWithheldUntilTheStoreLosesIt(t *testing.T) {
 }
 
 func TestRecordOfAStreamExpiresInAStoreThatCannotBeSwept(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openSQLite(t), newRecordStore()
 	db.Exec(deleteEight)
@@ -171,6 +174,7 @@ func TestRecordOfAStreamExpiresInAStoreThatCannotBeSwept(t *testing.T) {
 }
 
 func TestNewStreamRenewsTheRecordOfItsRow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	var hours atomic.Int64
 	now := func() time.Time { return time.Now().Add(time.Duration(hours.Load()) * time.Hour) }
@@ -194,6 +198,7 @@ type unopenedStore struct{ *remoteStore }
 func (unopenedStore) Unopened() {}
 
 func TestDocumentOfAReusedKeyOpensWithoutAStore(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openSQLite(t), unopenedStore{newRemoteStore()}
 	store.down.Store(true)
@@ -204,6 +209,7 @@ func TestDocumentOfAReusedKeyOpensWithoutAStore(t *testing.T) {
 }
 
 func TestRecordOfADeletedDocumentExpiresIfKeysAreNeverReused(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openSQLite(t), newRecordStore()
 	db.Exec(editsTable + ";" + editsTrigger + ";" + secretEdit)
@@ -214,6 +220,7 @@ func TestRecordOfADeletedDocumentExpiresIfKeysAreNeverReused(t *testing.T) {
 }
 
 func TestRecordLeavesTheDatabaseWithTheLeftoverEdits(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + ";" + secretEdit)
@@ -231,6 +238,7 @@ func insertProjects(count int) string {
 }
 
 func TestSweepRemovesTheRecordsOfDeletedRowsWithoutData(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const parts, rowsPerPart = 10, 900
 	db, store := openSQLite(t), stream.NewMemory(stream.MemoryOptions{})
@@ -248,6 +256,7 @@ func TestSweepRemovesTheRecordsOfDeletedRowsWithoutData(t *testing.T) {
 }
 
 func TestBulkDeletionLeavesRecordsOnlyForRowsWithData(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openSQLite(t), stream.NewMemory(stream.MemoryOptions{})
 	db.Exec(insertProjects(1500))
@@ -268,6 +277,7 @@ func TestBulkDeletionLeavesRecordsOnlyForRowsWithData(t *testing.T) {
 }
 
 func TestRecordsAndDataDoNotEvictEachOtherFromMemory(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const maxLogs = 4
 	db := openSQLite(t)
@@ -289,6 +299,7 @@ func TestRecordsAndDataDoNotEvictEachOtherFromMemory(t *testing.T) {
 }
 
 func TestDataCanBeReadWhileTheStoreRefusesRecords(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openSQLite(t), newRecordStore()
 	opts := tidewire.Options{Streams: store}

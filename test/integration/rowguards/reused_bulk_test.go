@@ -40,6 +40,7 @@ func startWithSmallTransactions(t *testing.T, db *app.Database, store stream.Sto
 }
 
 func TestDeletionsWithoutRowsInTheFeedAreFound(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		refused = "deleted row"
@@ -84,6 +85,7 @@ func TestDeletionsWithoutRowsInTheFeedAreFound(t *testing.T) {
 }
 
 func TestLargeDeletionIsFoundAfterARedeclaration(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	db.Exec(insertProjects(500))
@@ -98,6 +100,7 @@ func TestLargeDeletionIsFoundAfterARedeclaration(t *testing.T) {
 }
 
 func TestBulkChangesLockNoNewKeyOut(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n := startWithSmallTransactions(t, db, storeWithOldObjects(t, 1))
@@ -116,6 +119,7 @@ func TestBulkChangesLockNoNewKeyOut(t *testing.T) {
 }
 
 func TestDataOfAnEarlierVersionSurvivesAReload(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openPostgres(t), openFile(t, sqlite.StreamOptions{})
 	db.Exec(insertProjects(2))
@@ -134,6 +138,7 @@ func TestDataOfAnEarlierVersionSurvivesAReload(t *testing.T) {
 }
 
 func TestChangeLogShowsAReuseBehindManyDeletions(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const reused, undone, reusedWithoutRecord, movedWithoutRecord = 101, 102, 103, 104
 	db, opts := openSQLite(t), tidewire.Options{Streams: storeWithOldObjects(t, 4)}

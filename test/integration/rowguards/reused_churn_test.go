@@ -84,6 +84,7 @@ func shareOnlyAStreamWith(t *testing.T, db *app.Database, opts tidewire.Options)
 }
 
 func TestAppendAheadOfTheFeedIsNotKeptForARemovedMember(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n, store := shareOnlyAStream(t, db)
@@ -99,7 +100,7 @@ func TestAppendAheadOfTheFeedIsNotKeptForARemovedMember(t *testing.T) {
 }
 
 func TestUndoOfACrowdWorksAfterARemovalElsewhere(t *testing.T) {
-	testenv.RealTime(t)
+	testenv.Rare(t)
 	t.Parallel()
 	for _, size := range []string{"300", "10010"} {
 		db := openPostgres(t)
@@ -149,6 +150,7 @@ func BenchmarkAppendsBesideRemovals(b *testing.B) {
 }
 
 func TestUncheckedWriteMarksARecordWhoseUndoIsQueued(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n, store := shareOnlyAStream(t, db)

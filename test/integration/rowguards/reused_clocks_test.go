@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -22,6 +23,7 @@ func onSkewedStores(t *testing.T, test func(*testing.T, tidewire.Options)) {
 }
 
 func TestClockOfTheStoreDoesNotDecideWhatIsWithheld(t *testing.T) {
+	testenv.Rare(t)
 	onSkewedStores(t, func(t *testing.T, opts tidewire.Options) {
 		db := openSQLite(t)
 		n := startRetaining(t, db, inOrg, opts)
@@ -38,6 +40,7 @@ func TestClockOfTheStoreDoesNotDecideWhatIsWithheld(t *testing.T) {
 }
 
 func TestClockOfTheStoreDoesNotHideAReuseWhileNoNodeRan(t *testing.T) {
+	testenv.Rare(t)
 	onSkewedStores(t, func(t *testing.T, opts tidewire.Options) {
 		db := openSQLite(t)
 		db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT '2020-01-01 00:00:00'")

@@ -50,6 +50,7 @@ func (n *node) wantGeneration(want string) {
 }
 
 func TestDocumentThatIsReplacedInAnOutageGetsAGeneration(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		stopped, later []string
@@ -84,6 +85,7 @@ func TestDocumentThatIsReplacedInAnOutageGetsAGeneration(t *testing.T) {
 }
 
 func TestKeyOfADocumentIsRememberedForGood(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		records := addCascadingEdits(db)
 		n := startDocuments(t, db, tidewire.Options{})
@@ -104,6 +106,7 @@ func TestKeyOfADocumentIsRememberedForGood(t *testing.T) {
 }
 
 func TestPresumedReuseAfterACertainOneErasesNoCopy(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		records := addCascadingEdits(db)
 		n := startDocuments(t, db, tidewire.Options{})
@@ -118,6 +121,7 @@ func TestPresumedReuseAfterACertainOneErasesNoCopy(t *testing.T) {
 }
 
 func TestStoreHasTheRecordsOfDocumentsIfTheDatabaseRefusesThem(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, opts := openPostgres(t), tidewire.Options{Streams: newRemoteStore()}
 	addCascadingEdits(db)
@@ -133,6 +137,7 @@ func TestStoreHasTheRecordsOfDocumentsIfTheDatabaseRefusesThem(t *testing.T) {
 }
 
 func TestEditOfARowWritesNoRecordAndSpoilsNoUndo(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	records := addCascadingEdits(db)
@@ -152,6 +157,7 @@ func TestEditOfARowWritesNoRecordAndSpoilsNoUndo(t *testing.T) {
 }
 
 func TestTableOfRecordsIsUsedIfNoOtherCanBeCreated(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	records := addCascadingEdits(db)
@@ -166,6 +172,7 @@ func TestTableOfRecordsIsUsedIfNoOtherCanBeCreated(t *testing.T) {
 }
 
 func TestUndoUnderTwoRulesIsNoReuse(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	records := addCascadingEdits(db)
@@ -186,6 +193,7 @@ func TestUndoUnderTwoRulesIsNoReuse(t *testing.T) {
 }
 
 func TestSecondRowOfAKeyGetsItsEditsBackInAnUndo(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable)

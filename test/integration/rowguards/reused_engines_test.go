@@ -48,6 +48,7 @@ func startEngine(t testing.TB, name string) stream.Store {
 }
 
 func TestNodesAgreeOnAReuseThroughEachEngine(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name := range engines {
 		t.Run(name, func(t *testing.T) {

@@ -4,10 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 func TestEveryMemberOfALargeRowIsCompared(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const addCrowd = `INSERT INTO members (project_id, user_id)
 		WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 6000) SELECT 7, 'a' || i FROM n`
@@ -38,6 +40,7 @@ func addCreationTime(db *app.Database, value string) {
 }
 
 func TestOnlyARealTimeOfCreationIdentifiesARow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		prepare func(*app.Database)
@@ -64,6 +67,7 @@ func TestOnlyARealTimeOfCreationIdentifiesARow(t *testing.T) {
 }
 
 func TestUpsertAfterARestartKeepsTheData(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		addCreationTime(db, "'2021-02-03 04:05:06'")
 		opts := leaveSecrets(t, db, isMember)
@@ -77,6 +81,7 @@ func TestUpsertAfterARestartKeepsTheData(t *testing.T) {
 }
 
 func TestUpsertJustAfterAStartMayMoveTheRow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	addCreationTime(db, "'2021-02-03 04:05:06'")

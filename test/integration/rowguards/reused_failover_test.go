@@ -33,6 +33,7 @@ func (s forgetfulSink) Commit(tx *feed.Tx) {
 }
 
 func TestReplacementIsJudgedAlthoughItsTransactionIsLost(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n := startWith(t, forgetful{db.Open(app.OpenOptions{})}, tidewire.Options{}, func(n *tidewire.Node) { declareProjects(t, n, isMember) })

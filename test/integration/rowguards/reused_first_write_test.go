@@ -58,6 +58,7 @@ func startUntilSecret(t *testing.T, db *app.Database, store stream.Store, stream
 }
 
 func TestCrashAfterTheFirstWriteHidesNoReuse(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		path           string
@@ -96,6 +97,7 @@ func TestCrashAfterTheFirstWriteHidesNoReuse(t *testing.T) {
 }
 
 func TestTruncationRightAfterTheFirstWriteHidesNoReuse(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n := startRetaining(t, db, inOrg, tidewire.Options{})
@@ -110,6 +112,7 @@ func TestTruncationRightAfterTheFirstWriteHidesNoReuse(t *testing.T) {
 }
 
 func TestOlderDataInAStoreThatCannotBeSearchedIsProtected(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ before, stopped, want string }{
 		"a reuse":      {editSeven, deleteSeven + ";" + foreignSeven + ";" + migrate, "deleted row"},
@@ -152,6 +155,7 @@ func (n *node) noteMoment(db *app.Database) {
 }
 
 func TestFirstWriteInAnOutageOfTheDatabaseStaysWithItsRow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for want, statements := range map[string]string{"secret": addEve, "deleted row": deleteSeven + ";" + foreignSeven} {
 		t.Run(want, func(t *testing.T) {
@@ -198,6 +202,7 @@ func (s lossySink) Commit(tx *feed.Tx) {
 }
 
 func TestFirstWriteDuringAMigrationStaysWithItsRow(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := startRetaining(t, db, isMember, tidewire.Options{})
 		n.noteMoment(db)
@@ -230,6 +235,7 @@ func (l lateFeed) Run(ctx context.Context, sink feed.Sink) error {
 }
 
 func TestEarlierDeletionInTheLogWithholdsNoFirstWrite(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	n := startRetaining(t, db, inOrg, tidewire.Options{})
@@ -252,6 +258,7 @@ func TestEarlierDeletionInTheLogWithholdsNoFirstWrite(t *testing.T) {
 }
 
 func TestLocalTimeDoesNotMakeANewRowOlderThanAnUnreadWrite(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, opts := openPostgres(t), tidewire.Options{Streams: newRemoteStore()}
 	addCreationTime(db, "'2021-02-03 04:05:06'")

@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 // A former member knows every column of a project, and may insert one like it once it is deleted.
 func TestTimeOfCreationThatClientsMaySetIdentifiesNoRow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const forged = "INSERT INTO projects VALUES (7, 'seven', 'acme', " + importTime + ");"
 	for name, c := range map[string]struct{ writable, members, user, want string }{

@@ -4,9 +4,11 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 func TestReplacementOutlastsAFullStoreAndAllNodes(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		replace = deleteSeven + ";" + foreignSeven

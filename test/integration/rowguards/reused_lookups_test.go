@@ -40,6 +40,7 @@ func (s watchedSnapshot) Select(ctx context.Context, q feed.Select) ([]row.Row, 
 }
 
 func TestRowsOfABulkUpdateShareTheirLookups(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const rows, update = 1000, "UPDATE projects SET name = 'edited'"
 	for _, when := range []string{"in an outage", "while a node runs"} {

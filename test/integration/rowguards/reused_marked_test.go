@@ -50,6 +50,7 @@ func (s *membersStore) shiftMark(t *testing.T, skew time.Duration) {
 }
 
 func TestMarkOfANodeWithAFastClockCounts(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n, store := shareOnlyAStream(t, db)
@@ -61,6 +62,7 @@ func TestMarkOfANodeWithAFastClockCounts(t *testing.T) {
 }
 
 func TestMarkOfANodeWithAFastClockEnds(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n, store := shareOnlyAStream(t, db)
@@ -73,6 +75,7 @@ func TestMarkOfANodeWithAFastClockEnds(t *testing.T) {
 }
 
 func TestMarkCountsAcrossAnOutage(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ change, whileStopped, user, want string }{
 		"an undo":                     {removeEve, undoForEve, "eve/other", "deleted row"},
@@ -94,6 +97,7 @@ func TestMarkCountsAcrossAnOutage(t *testing.T) {
 }
 
 func TestMarkCountsWhileTheFeedIsDown(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n, _ := shareOnlyAStream(t, db)
@@ -106,6 +110,7 @@ func TestMarkCountsWhileTheFeedIsDown(t *testing.T) {
 }
 
 func TestMarkCountsOnlyForALaterSave(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for want, c := range map[string]struct{ earlier, later string }{
 		"deleted row": {removeEve, undoForEve},
@@ -121,6 +126,7 @@ func TestMarkCountsOnlyForALaterSave(t *testing.T) {
 }
 
 func TestMarkDoesNotSpoilASaveOfAllMembers(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, others := range []string{"SELECT 1", addThousandsMore} {
 		db := openPostgres(t)
@@ -134,6 +140,7 @@ func TestMarkDoesNotSpoilASaveOfAllMembers(t *testing.T) {
 }
 
 func TestMarkedRecordDropsItsLastMembers(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n, store := shareOnlyAStream(t, db)
@@ -147,7 +154,7 @@ func TestMarkedRecordDropsItsLastMembers(t *testing.T) {
 
 // An edit that is checked just before the record arrives does not find it.
 func TestRecordArrivesInSQLiteWithAMark(t *testing.T) {
-	testenv.RealTime(t)
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + "; DELETE FROM members;" + addEve)
@@ -184,6 +191,7 @@ func (s *slowLoader) Head(ctx context.Context, name string) (stream.Head, error)
 }
 
 func TestLateReadOfAnotherNodeRestoresNoRemovedMember(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	n, store := shareOnlyAStream(t, db)
@@ -206,7 +214,7 @@ func TestLateReadOfAnotherNodeRestoresNoRemovedMember(t *testing.T) {
 }
 
 func TestWriteFindsAMemberWhoWasRecordedAfterItsCheck(t *testing.T) {
-	testenv.RealTime(t)
+	testenv.Rare(t)
 	t.Parallel()
 	const timeout = 10 * time.Second
 	db := openPostgres(t)

@@ -31,6 +31,7 @@ func (s *pausingStore) Head(ctx context.Context, name string) (stream.Head, erro
 }
 
 func TestMemberWhoIsRemovedDuringAReadCannotRecreateTheRow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	db.Exec("ALTER TABLE members DROP CONSTRAINT members_pkey, ADD id serial PRIMARY KEY;" + addEve)

@@ -29,6 +29,7 @@ func repairAsReleased(db *app.Database) {
 }
 
 func TestMigrationHidesNoReuseFromBeforeTheUpgrade(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	run := func(sql string) func(*app.Database) { return func(db *app.Database) { db.Exec(sql) } }
 	const renumber = "UPDATE projects SET id = 9 WHERE id = 7"
@@ -61,6 +62,7 @@ func TestMigrationHidesNoReuseFromBeforeTheUpgrade(t *testing.T) {
 }
 
 func TestMigrationInventsNoReuse(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	t.Run("a new column in the rule", func(t *testing.T) {
 		db := openSQLite(t)
@@ -78,6 +80,7 @@ func TestMigrationInventsNoReuse(t *testing.T) {
 }
 
 func TestMigrationKeepsTheAgeOfEditsAndMembers(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		migrateAll = migrate + "; ALTER TABLE edits ADD note text; ALTER TABLE members ADD note text"
@@ -107,6 +110,7 @@ func TestMigrationKeepsTheAgeOfEditsAndMembers(t *testing.T) {
 }
 
 func TestKeyThatWasFreedBeforeAMigrationGetsItsOwnEdits(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	// The replay stores nothing that a test could wait for. Any order must give the same result.
 	const replay = 300 * time.Millisecond
@@ -132,6 +136,7 @@ func TestKeyThatWasFreedBeforeAMigrationGetsItsOwnEdits(t *testing.T) {
 }
 
 func TestDataWithoutARowIsWithheldWhateverPrecededAMigration(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openSQLite(t), openFile(t, sqlite.StreamOptions{})
 	must(store.Append(t.Context(), object.LogName("project.7"), []byte("secret"), stream.AppendOptions{}))
@@ -147,6 +152,7 @@ func TestDataWithoutARowIsWithheldWhateverPrecededAMigration(t *testing.T) {
 }
 
 func TestRecordDecidesAcrossAMigrationThatCopiesRows(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	reload := func(table, columns string) string {
 		return fmt.Sprintf("CREATE TABLE saved AS SELECT %s FROM %s; DELETE FROM %[2]s; INSERT INTO %[2]s SELECT * FROM saved", columns, table)

@@ -54,6 +54,7 @@ func storeWithSecret(t *testing.T, db *app.Database, visible string) *auditedSto
 }
 
 func TestDatabaseProvesThatARowWasOnlyChangedInAnOutage(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ visible, statements string }{
 		"a move of a row that others refer to": {inOrg, moveSeven},
@@ -75,6 +76,7 @@ func TestDatabaseProvesThatARowWasOnlyChangedInAnOutage(t *testing.T) {
 }
 
 func TestMoveAfterAnOutageKeepsTheData(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		db.Exec("DELETE FROM members")
 		store := storeWithSecret(t, db, inOrg)
@@ -86,6 +88,7 @@ func TestMoveAfterAnOutageKeepsTheData(t *testing.T) {
 }
 
 func TestUnprovenMoveIsWithheldUntilTheOperatorDecides(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, remedy := range []string{"adopt", "never reused"} {
 		t.Run(remedy, func(t *testing.T) {
@@ -116,6 +119,7 @@ func TestUnprovenMoveIsWithheldUntilTheOperatorDecides(t *testing.T) {
 }
 
 func TestLargeTransactionsAroundAnOutage(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ stopped, large, want string }{
 		"a move":  {editSeven, moveSeven, "secret"},
@@ -138,6 +142,7 @@ func TestLargeTransactionsAroundAnOutage(t *testing.T) {
 }
 
 func TestDocumentThatIsSharedWhileNoNodeRunsOpens(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + ";" + secretEdit)
@@ -163,6 +168,7 @@ func (s *unauditedStore) Head(ctx context.Context, name string) (stream.Head, er
 }
 
 func TestMoveDuringARollingRestartKeepsTheData(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	db.Exec("DELETE FROM members")

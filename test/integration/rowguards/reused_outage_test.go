@@ -24,6 +24,7 @@ func (n *node) awaitFeed() {
 }
 
 func TestReusedKeyOpensNothingWhileTheFeedIsDown(t *testing.T) {
+	testenv.Rare(t)
 	const reused, kept, reusedWithoutRecord, keptWithoutRecord, recent = 101, 102, 103, 104, 105
 	for name, creation := range map[string]string{"created_at": "CURRENT_TIMESTAMP", "due": "NULL"} {
 		t.Run(name, func(t *testing.T) {
@@ -66,6 +67,7 @@ func TestReusedKeyOpensNothingWhileTheFeedIsDown(t *testing.T) {
 }
 
 func TestDeletionOutlastsAFullStoreAndAllNodes(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const undo = "INSERT INTO projects VALUES (7, 'again', 'acme')"
 	for name, c := range map[string]struct{ deletion, insert, user, want string }{
@@ -100,6 +102,7 @@ func TestDeletionOutlastsAFullStoreAndAllNodes(t *testing.T) {
 
 // A node may crash, so it must not wait for its shutdown.
 func TestDatabaseHasDeletionsOnlyWhileTheStoreRefusesThem(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const journal = "tidewire_meta.tidewire_deletions"
 	db, store := openPostgres(t), newRecordStore()

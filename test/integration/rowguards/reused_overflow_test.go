@@ -38,6 +38,7 @@ func (n *node) fillQueue(db *app.Database) {
 }
 
 func TestFullQueueMissesNoReuseOfAnObject(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openPostgres(t), stream.NewMemory(stream.MemoryOptions{})
 	db.Exec(insertProjects(6))
@@ -73,6 +74,7 @@ func TestFullQueueMissesNoReuseOfAnObject(t *testing.T) {
 }
 
 func TestFullQueueMissesNoReuseOfADocument(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + ";" + secretEdit)
@@ -97,6 +99,7 @@ func awaitRowIn(t *testing.T, db *app.Database, table string) {
 }
 
 func TestNewNodeWaitsForADeletionThatAFullStoreHasRefused(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openPostgres(t), newRecordStore()
 	opts := tidewire.Options{Streams: store}

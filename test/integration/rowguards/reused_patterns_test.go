@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/stream"
@@ -43,6 +44,7 @@ func (n *node) wantNotes(token, want string) {
 }
 
 func TestEditedPatternKeepsItsRecords(t *testing.T) {
+	testenv.Rare(t)
 	for _, edited := range []string{"notes.{id}.{name}", "notes.{id}.**", "{kind}.{id}.a", "notes.{id}.a notes.{id}.{part}"} {
 		t.Run(edited, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *app.Database) {
@@ -68,6 +70,7 @@ func TestEditedPatternKeepsItsRecords(t *testing.T) {
 }
 
 func TestRowMayChangeWhileItsPatternIsEdited(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for change, want := range map[string]string{deleteSeven + ";" + foreignSeven: "deleted row", "UPDATE projects SET org = 'other'": "secret"} {
 		db, store := openSQLite(t), newRemoteStore()
@@ -80,6 +83,7 @@ func TestRowMayChangeWhileItsPatternIsEdited(t *testing.T) {
 }
 
 func TestRecordOfAnEarlierVersionAppliesAfterAnEdit(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openSQLite(t), newRemoteStore()
 	must(store.Append(t.Context(), object.LogName("notes.7.a"), []byte("secret"), stream.AppendOptions{}))

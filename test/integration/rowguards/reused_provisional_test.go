@@ -78,6 +78,7 @@ func (n *node) offerCopy(held *yupdate.Update) (isTaken bool) {
 }
 
 func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		twins   = "ALTER TABLE projects ADD created_at timestamp DEFAULT now()"
@@ -134,6 +135,7 @@ func TestProvisionalTagDecidesAfterTheRecordIsLost(t *testing.T) {
 
 // The row then changes in all that the provisional tag knows of it.
 func TestStoredTagRetiresTheProvisionalOne(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	addCascadingEdits(db)
@@ -155,6 +157,7 @@ func TestStoredTagRetiresTheProvisionalOne(t *testing.T) {
 
 // A backend may send a tab's whole state, and an earlier release stores all that it gets.
 func TestProvisionalTagInTheTableRefusesNoCopy(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	addCascadingEdits(db)
@@ -173,6 +176,7 @@ func TestProvisionalTagInTheTableRefusesNoCopy(t *testing.T) {
 }
 
 func TestManyPartsHideNoProvisionalTag(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	addCascadingEdits(db)

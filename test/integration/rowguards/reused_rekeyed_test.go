@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // Both rows have one time of creation, as after an import, and their memberships follow their keys.
 func TestRowThatTakesAKeyByAnUpdateIsAnotherRow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		schema = `ALTER TABLE projects ADD created_at timestamptz DEFAULT now();
@@ -40,6 +42,7 @@ func TestRowThatTakesAKeyByAnUpdateIsAnotherRow(t *testing.T) {
 }
 
 func TestLargeTransactionHidesNoRowThatTakesAKey(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT now();" + insertProjects(500))

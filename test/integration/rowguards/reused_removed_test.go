@@ -38,6 +38,7 @@ func (n *node) appendNews() {
 }
 
 func TestUndoGivesARemovedMemberNoLaterData(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ others, removal, restoration string }{
 		"one of three":   {"SELECT 1", removeEve, addEve},
@@ -58,6 +59,7 @@ func TestUndoGivesARemovedMemberNoLaterData(t *testing.T) {
 }
 
 func TestWriteNoticesARemovalWhoseRowTheFeedDoesNotName(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ others, removal, restoration, want string }{
 		"one of three":   {"SELECT 1", removeEve, addEve, "deleted row"},
@@ -82,6 +84,7 @@ func TestWriteNoticesARemovalWhoseRowTheFeedDoesNotName(t *testing.T) {
 }
 
 func TestFirstWriteAfterARestartSpoilsAnUndoOnlyIfAMemberHasLeft(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for want, whileStopped := range map[string]string{"news": "SELECT 1", "deleted row": removeEve} {
 		t.Run(want, func(t *testing.T) {
@@ -100,6 +103,7 @@ func TestFirstWriteAfterARestartSpoilsAnUndoOnlyIfAMemberHasLeft(t *testing.T) {
 }
 
 func TestUndoKeepsTheDataForTheRemainingMembers(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := shareWithEve(t, db, tidewire.Options{})
 		n.commitEach(db, []string{removeEve})
@@ -113,7 +117,7 @@ func TestUndoKeepsTheDataForTheRemainingMembers(t *testing.T) {
 }
 
 func TestUndoGivesARemovedMemberNoLaterEdit(t *testing.T) {
-	testenv.RealTime(t)
+	testenv.Rare(t)
 	t.Parallel()
 	for name, patience := range map[string]time.Duration{"checked": testenv.Patience, "the check times out": time.Nanosecond} {
 		t.Run(name, func(t *testing.T) {
@@ -166,6 +170,7 @@ func editAfterRemoval(t *testing.T, patience time.Duration, crashes bool) {
 }
 
 func TestLastMemberGetsNoLaterDataByAnUnseenUndoOrASave(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, isUnseen := range []bool{true, false} {
 		db := openPostgres(t)
@@ -185,6 +190,7 @@ func TestLastMemberGetsNoLaterDataByAnUnseenUndoOrASave(t *testing.T) {
 }
 
 func TestWriteNoticesARemovalRightAfterAnUndo(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	db.Exec(numberMembers)
@@ -198,6 +204,7 @@ func TestWriteNoticesARemovalRightAfterAnUndo(t *testing.T) {
 }
 
 func TestWriteNoticesARemovalAfterMembershipsAreRenumbered(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, kind := range []string{"int", "bigint"} {
 		db := openPostgres(t)
@@ -212,7 +219,7 @@ func TestWriteNoticesARemovalAfterMembershipsAreRenumbered(t *testing.T) {
 }
 
 func TestARecordThatWaitsInTheStoreGivesARemovedMemberNoEdit(t *testing.T) {
-	testenv.RealTime(t)
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + "; DELETE FROM members;" + addEve)

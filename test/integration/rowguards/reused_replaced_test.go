@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 // On PostgreSQL, some applications save a row by deleting and inserting it in one transaction.
 
 func TestReplacedRowKeepsItsDataUnlessItHasOtherUsers(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		withheld = "deleted row"
@@ -61,6 +63,7 @@ func TestReplacedRowKeepsItsDataUnlessItHasOtherUsers(t *testing.T) {
 }
 
 func TestReplacementInALargeTransactionIsCompared(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openPostgres(t), storeWithOldObjects(t, 2)
 	db.Exec(insertProjects(500))
@@ -74,6 +77,7 @@ func TestReplacementInALargeTransactionIsCompared(t *testing.T) {
 }
 
 func TestEarlierTimeOfCreationHidesNoReplacementInALargeTransaction(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT now();" + insertProjects(500))
@@ -89,6 +93,7 @@ func TestEarlierTimeOfCreationHidesNoReplacementInALargeTransaction(t *testing.T
 }
 
 func TestReplacedDocumentGetsAGenerationUnlessKeysAreNeverReused(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for want, start := range map[string]func(*testing.T, *app.Database, tidewire.Options) *node{"presumed": startDocuments, "none": startNeverReusing} {
 		db := openPostgres(t)

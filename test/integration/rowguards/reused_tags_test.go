@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
@@ -18,6 +19,7 @@ func (n *node) copyOfPage() *yupdate.Update {
 }
 
 func TestTagKeepsACopyOutAfterItsRecordIsLost(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	addCascadingEdits(db)
@@ -48,6 +50,7 @@ func TestTagKeepsACopyOutAfterItsRecordIsLost(t *testing.T) {
 
 // The rule reads no column of the row, which has no time of creation either.
 func TestDeviceCanTellThatTheRecordOfAnyRowIsLost(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	addCascadingEdits(db)
@@ -58,6 +61,7 @@ func TestDeviceCanTellThatTheRecordOfAnyRowIsLost(t *testing.T) {
 }
 
 func TestDocumentGetsNoTagThatItDoesNotNeed(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, neverReused := range map[string]bool{"the record is in the database": false, "keys are never reused": true} {
 		t.Run(name, func(t *testing.T) {

@@ -36,6 +36,7 @@ func addTwin(name string) string {
 }
 
 func TestRowsWithOneTimeOfCreationAreToldApartAfterAnOutage(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		withheld  = "deleted row"
@@ -75,6 +76,7 @@ func TestRowsWithOneTimeOfCreationAreToldApartAfterAnOutage(t *testing.T) {
 }
 
 func TestTimeThatAMigrationGaveAllRowsIdentifiesNone(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, column := range map[string]string{
 		"the present": "ADD created_at timestamptz DEFAULT now()",
@@ -93,6 +95,7 @@ func TestTimeThatAMigrationGaveAllRowsIdentifiesNone(t *testing.T) {
 }
 
 func TestRowsWithOneTimeOfCreationAreToldApartInTheFeed(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		remove = "DELETE FROM projects WHERE id = 7;"
@@ -123,6 +126,7 @@ func TestRowsWithOneTimeOfCreationAreToldApartInTheFeed(t *testing.T) {
 }
 
 func TestTimesOfALargeTableAreCountedInTheBackground(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ setUp, stopped, want string }{
 		"a move": {growLarge, "DELETE FROM members;" + addEve + "; UPDATE edits SET page = page;" + editSeven, "none"},
@@ -145,6 +149,7 @@ func TestTimesOfALargeTableAreCountedInTheBackground(t *testing.T) {
 }
 
 func TestRestartKeepsTheRowsThatWaitForAScan(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	addCreationTime(db, importTime)
@@ -201,6 +206,7 @@ func (s scanlessSnapshot) Select(ctx context.Context, q feed.Select) ([]row.Row,
 }
 
 func TestFeedKeepsTheTwinsOfARowUpToDate(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const share = "DELETE FROM members; UPDATE edits SET page = page;" + editSeven + ";" + addEve
 	for name, c := range map[string]struct{ setUp, running, stopped, want string }{
@@ -229,6 +235,7 @@ func TestFeedKeepsTheTwinsOfARowUpToDate(t *testing.T) {
 }
 
 func TestTimeOfCreationOutlastsAChangeOfItsType(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	addCreationTime(db, importTime)
@@ -238,6 +245,7 @@ func TestTimeOfCreationOutlastsAChangeOfItsType(t *testing.T) {
 }
 
 func TestOlderRowGetsNothingOfAnUnreadWrite(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, opts := openPostgres(t), tidewire.Options{Streams: newRemoteStore()}
 	addCreationTime(db, "'2022-02-03 04:05:06'")
@@ -251,6 +259,7 @@ func TestOlderRowGetsNothingOfAnUnreadWrite(t *testing.T) {
 }
 
 func TestRoundedTimeIdentifiesNoRowOfToday(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		addCreationTime(db, "CURRENT_DATE")
 		opts := leaveSecrets(t, db, inOrg)
@@ -260,6 +269,7 @@ func TestRoundedTimeIdentifiesNoRowOfToday(t *testing.T) {
 }
 
 func TestAdviceNamesWhatATimeOfCreationLacks(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		addCreationTime(db, importTime)
 		opened := db.Open(app.OpenOptions{})
@@ -283,6 +293,7 @@ func TestAdviceNamesWhatATimeOfCreationLacks(t *testing.T) {
 }
 
 func TestOneScanCountsAWholeBatchOfTimes(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		addCreationTime(db, importTime)
 		db.Exec(growLarge + ";" + addTwin("nine"))

@@ -31,6 +31,7 @@ func (n *node) commitEach(db *app.Database, transactions []string) {
 }
 
 func TestRowKeepsItsDataThroughAnOutageOnlyForItsAudience(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		visible        string
@@ -64,6 +65,7 @@ func TestRowKeepsItsDataThroughAnOutageOnlyForItsAudience(t *testing.T) {
 }
 
 func TestEqualRowIsNoUndoIfItsMembersComeLater(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for user, c := range map[string]struct{ add, want string }{"ann/acme": {addAnn, "secret"}, "eve/other": {addEve, "deleted row"}} {
 		t.Run(user, func(t *testing.T) {
@@ -79,6 +81,7 @@ func TestEqualRowIsNoUndoIfItsMembersComeLater(t *testing.T) {
 }
 
 func TestMigrationHidesNoReuseOfADocument(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + ";" + secretEdit)
@@ -92,6 +95,7 @@ func TestMigrationHidesNoReuseOfADocument(t *testing.T) {
 }
 
 func TestMembershipsOfAPolicyShowAReuse(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const member = "SELECT 1 FROM members WHERE project_id = %s AND user_id = current_setting('request.jwt.claims', true)::json ->> 'sub'"
 	for name, policy := range map[string]string{"translated": "EXISTS (" + fmt.Sprintf(member, "id") + ")", "evaluated": "is_member(id)"} {
@@ -127,6 +131,7 @@ func TestMembershipsOfAPolicyShowAReuse(t *testing.T) {
 
 // PostgreSQL reports only the id of such a membership when it is deleted.
 func TestRemovedMemberCannotRecreateTheRow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openPostgres(t)
 	db.Exec("ALTER TABLE members DROP CONSTRAINT members_pkey, ADD id serial PRIMARY KEY;" + addEve)
@@ -140,6 +145,7 @@ func TestRemovedMemberCannotRecreateTheRow(t *testing.T) {
 }
 
 func TestNewTimeOfCreationHidesNoReuse(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for user, c := range map[string]struct{ statements, want string }{
 		"ann/acme":  {editSeven + "; UPDATE members SET role = role", "secret"},
@@ -157,6 +163,7 @@ func TestNewTimeOfCreationHidesNoReuse(t *testing.T) {
 }
 
 func TestRowThatIsDeletedBeforeItHasARecordKeepsItsDataFromOthers(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		opts := tidewire.Options{Streams: stream.NewMemory(stream.MemoryOptions{})}
 		db.Exec(deleteSeven)
@@ -175,6 +182,7 @@ func TestRowThatIsDeletedBeforeItHasARecordKeepsItsDataFromOthers(t *testing.T) 
 }
 
 func TestEditsOfARowThatWasDeletedBeforeTheFirstStartAreWithheld(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	db.Exec(editsTable + ";" + secretEdit)
@@ -186,6 +194,7 @@ func TestEditsOfARowThatWasDeletedBeforeTheFirstStartAreWithheld(t *testing.T) {
 }
 
 func TestObjectOfARowThatWasDeletedBeforeTheFirstStartIsWithheld(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		store := openFile(t, sqlite.StreamOptions{})
 		must(store.Append(t.Context(), object.LogName("project.7"), []byte("secret"), stream.AppendOptions{}))

@@ -30,6 +30,7 @@ func storeOfAnEarlierRelease(t *testing.T) tidewire.Options {
 }
 
 func TestChangeLogShowsAReuseFromBeforeTheUpgrade(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const withheld, opened = "may belong to a deleted row", "entries"
 	reuse := func(org, created string) string {
@@ -73,6 +74,7 @@ func TestChangeLogShowsAReuseFromBeforeTheUpgrade(t *testing.T) {
 }
 
 func TestChangeLogKeepsCopiesFromBeforeTheUpgradeOut(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const renumber = "INSERT INTO projects (id) VALUES (9); UPDATE projects SET id = 7 WHERE id = 9;" + addAnn
 	for name, c := range map[string]struct{ statements, generation, text string }{
@@ -100,6 +102,7 @@ func TestChangeLogKeepsCopiesFromBeforeTheUpgradeOut(t *testing.T) {
 }
 
 func TestMembersShowAReuseFromBeforeTheUpgrade(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, c := range []struct{ members, user, want string }{
 		{addAnn, "ann", "entries"},
@@ -114,6 +117,7 @@ func TestMembersShowAReuseFromBeforeTheUpgrade(t *testing.T) {
 }
 
 func TestEditOfAPatternDoesNotRepeatAReuse(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openSQLite(t), newRemoteStore()
 	n := startOn(t, db, store, "reply.{id}.first")
@@ -127,6 +131,7 @@ func TestEditOfAPatternDoesNotRepeatAReuse(t *testing.T) {
 
 // This leaves PostgreSQL and the store as a reuse does, and releases have always allowed it.
 func TestDataThatPrecededItsRowOpensAfterTheUpgrade(t *testing.T) {
+	testenv.Rare(t)
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		opts := storeOfAnEarlierRelease(t)
 		addCreationTime(db, "CURRENT_TIMESTAMP")
@@ -135,6 +140,7 @@ func TestDataThatPrecededItsRowOpensAfterTheUpgrade(t *testing.T) {
 }
 
 func TestRowGuardFromAReloadWithholdsDataWithoutARow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db, store := openPostgres(t), openFile(t, sqlite.StreamOptions{})
 	declare := func(n *tidewire.Node, guard *tidewire.RowGuard) {

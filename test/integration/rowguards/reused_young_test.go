@@ -16,6 +16,7 @@ const (
 )
 
 func TestRowsFromOneSecondAreToldApartByTheirUsers(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const withheld, save = "deleted row", deleteSeven + ";" + twinSeven + ";"
 	for name, c := range map[string]struct {
@@ -58,6 +59,7 @@ func TestRowsFromOneSecondAreToldApartByTheirUsers(t *testing.T) {
 }
 
 func TestTimeOfCreationIdentifiesARowThatHasOutlivedItsSecond(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	db := openSQLite(t)
 	addCreationTime(db, "datetime('now', '+1 second')")
@@ -74,6 +76,7 @@ func TestTimeOfCreationIdentifiesARowThatHasOutlivedItsSecond(t *testing.T) {
 }
 
 func TestMembersShowAReuseWithinOneSecondBeforeTheUpgrade(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const mark = "DELETE FROM _tidewire_marks; INSERT INTO _tidewire_marks VALUES (0, unixepoch('now', '-1 minute'), 0);"
 	for name, c := range map[string]struct{ created, member, user, object, document string }{

@@ -71,6 +71,7 @@ func withIDs(q tidewire.Query) tidewire.Query {
 }
 
 func TestGrantsAreNotNeededForRowsOfAnActorWithoutID(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		both    = `[{"id":1},{"id":2}]`
@@ -101,6 +102,7 @@ func TestGrantsAreNotNeededForRowsOfAnActorWithoutID(t *testing.T) {
 }
 
 func TestGrantsAreNeededForRowsThatAnActorWithoutIDCouldMatch(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const kept = "SELECT id FROM docs WHERE id NOT IN ("
 	queries := []tidewire.Query{

@@ -230,9 +230,7 @@ func TestNoConnectionKeepsARoleOrASetting(t *testing.T) {
 
 // This test is not parallel, because its open transaction keeps others from creating their slots.
 func TestCatalogThatCannotBeReadLeavesTheDecisionToPostgreSQL(t *testing.T) {
-	if !testenv.Long() {
-		t.Skip("waits five seconds for a lock: run make long")
-	}
+	testenv.Rare(t)
 	d := newDatabase(t, shops+teams+policy("docs", "true"))
 	s := d.serve(docs())
 	r := s.user(1).follow("docs", nil)

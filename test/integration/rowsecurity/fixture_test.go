@@ -31,8 +31,6 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-//testenv:norace The oracles are too slow with the detector, which other tests of the engine have.
-
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 
 const backendKey = "backend-key-of-the-row-security-tests"

@@ -179,19 +179,21 @@ func TestGrantsOfOtherTablesApplyWhateverThePlan(t *testing.T) {
 	for name, evaluate := range map[string]bool{"translated": false, "evaluated": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			compareGrants(newDatabase(t, ungranted+policy("docs", "true")), evaluate, grantCases(),
+			changes := []string{
 				"INSERT INTO docs VALUES (3); UPDATE back.notes SET doc = 3",
 				"GRANT SELECT ON back.notes TO authenticated; GRANT SELECT ON back.notes_rest TO anon",
-				reset+"GRANT SELECT (doc) ON back.notes TO authenticated, anon, viewer;"+
+				reset + "GRANT SELECT (doc) ON back.notes TO authenticated, anon, viewer;" +
 					"GRANT SELECT (id) ON back.notes TO anon; GRANT SELECT (other) ON back.notes TO viewer",
-				reset+"GRANT SELECT ON back.notes TO PUBLIC",
+				reset + "GRANT SELECT ON back.notes TO PUBLIC",
 				"REVOKE USAGE ON SCHEMA back FROM PUBLIC; GRANT USAGE ON SCHEMA back TO viewer",
-			)
+			}
+			compareGrants(newDatabase(t, ungranted+policy("docs", "true")), evaluate, grantCases(), testenv.Size(changes[1:2], changes)...)
 		})
 	}
 }
 
 func TestGrantsOfViewsApply(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	cases := []grantCase{
 		viewCase("as_invoker"), viewCase("as_owner"), viewCase("around_invoker"), viewCase("around_owner"),
@@ -206,6 +208,7 @@ func TestGrantsOfViewsApply(t *testing.T) {
 }
 
 func TestGrantsOfUnusualTablesApply(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const everyone = " ON back.notes TO PUBLIC;"
 	for name, c := range map[string]struct {

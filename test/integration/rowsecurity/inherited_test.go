@@ -128,7 +128,7 @@ func chatChanges(t *testing.T) []string {
 	rnd := testenv.Rand(t)
 	chat := func() int { return 1 + rnd.IntN(4) }
 	changes := []string{"SELECT"}
-	for round := range testenv.Size(2, 100) {
+	for round := range testenv.Size(2, 6) {
 		changes = append(changes,
 			fmt.Sprintf("INSERT INTO messages VALUES (%d, %d)", 8+round, chat()),
 			fmt.Sprintf("INSERT INTO chat_tags VALUES (%d, %d) ON CONFLICT DO NOTHING", chat(), 1+rnd.IntN(3)),

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -54,6 +55,7 @@ func (s *server) readAs(name, actor string) (int, string) {
 // The statements run here as they would in a read whose snapshot and plan are both older than the
 // migration, so no check of the catalog can come between.
 func TestGrantsHoldForAStatementThatPredatesAColumn(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	anywhere := []string{
 		"SELECT to_jsonb(c) FROM docs, cards c",
@@ -142,6 +144,9 @@ func TestGrantsHoldForReadsRightAfterANewColumn(t *testing.T) {
 		"include": {Definition: including},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "from" {
+				testenv.Rare(t)
+			}
 			t.Parallel()
 			d := newDatabase(t, byColumn)
 			keys := from
@@ -194,6 +199,7 @@ func TestGrantsLetStatementsOutliveAColumnThatTheyDoNotRead(t *testing.T) {
 }
 
 func TestGrantsHoldForANewColumnInASchemaThatTheRoleCannotUse(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for name, text := range map[string]string{"view": "SELECT 1 AS id, card FROM boxed", "function": "SELECT 1 AS id, unbox()"} {
 		t.Run(name, func(t *testing.T) {

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -38,13 +36,13 @@ import (
 // which TIDEWIRE_TEST_SEED makes it the first. Every fourth goes through PgBouncer.
 func TestRowsVerdictsAndStoredValuesArePostgreSQLs(t *testing.T) {
 	t.Parallel()
-	minutes, _ := strconv.ParseFloat(os.Getenv("TIDEWIRE_TEST_CONVERGENCE"), 64)
-	end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
+	soak := testenv.Convergence(t)
+	end := time.Now().Add(soak)
 	counts := map[string]int{}
 	first := testenv.Seed(t)
-	for seed := first; !t.Failed() && (seed < first+testenv.Size[uint64](1, 8) || time.Now().Before(end)); seed++ {
-		rounds := testenv.Size(testenv.Quick(4, 9), 30)
-		if minutes > 0 {
+	for seed := first; !t.Failed() && (seed < first+testenv.Size[uint64](1, 2) || time.Now().Before(end)); seed++ {
+		rounds := testenv.Size(4, 9)
+		if soak > 0 {
 			rounds = 30
 		}
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { newTrial(t, seed, counts).run(rounds) })

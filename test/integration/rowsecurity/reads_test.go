@@ -118,6 +118,7 @@ func TestPoliciesThatNoChangeAnnouncesAreRereadAtAnInterval(t *testing.T) {
 }
 
 func TestPolicyOverAnUnpublishedTableIsReportedAndRecovers(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	d := newDatabase(t, teams+"CREATE TABLE bans (who uuid PRIMARY KEY);"+policy("docs", "true"))
 	asSuperuser := func(sql string) { must(d.super.Exec(t.Context(), sql).ReadAll()) }
@@ -256,9 +257,7 @@ func TestAuthFunctionOfAnotherMeaningIsNotTranslated(t *testing.T) {
 
 // The changed row is first read by its key, for both actors in one round trip.
 func TestAnOversizedRowEndsOnlyTheEvaluatedResultsThatHaveIt(t *testing.T) {
-	if !testenv.Long() {
-		t.Skip("needs a row of 18 MB: run make long")
-	}
+	testenv.Rare(t)
 	t.Parallel()
 	d := newDatabase(t, teams+policy("docs", "opaque(team)")+"INSERT INTO members VALUES (2, '"+uuid(2)+"')")
 	decl := docs()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -219,6 +220,7 @@ func libraryUnder(t *testing.T, rule string) (*database, *server) {
 // Several actors reach the same rows in every way at once, while their access changes. Each gets
 // what PostgreSQL gives its role in a transaction of its own.
 func TestEveryWayToDataFollowsEveryKindOfRule(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	for _, rule := range everyRule {
 		t.Run(rule, func(t *testing.T) {

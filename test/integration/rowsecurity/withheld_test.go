@@ -69,6 +69,7 @@ func wantWithheld(d *database, decl declarations, cases []withheldCase) {
 }
 
 func TestGrantsAreNotNeededForResultsThatRevealNothing(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const none, zero = `[]`, `[{"id":0}]`
 	counted := query.Include{Count: "docs", On: map[string]string{"id": "id"}, Where: hasNote}
@@ -139,6 +140,7 @@ func TestGrantsThatAreMissingKeepPublicRowsAndDenyLists(t *testing.T) {
 }
 
 func TestGrantsThatAreMissingKeepDenyListsOverConstants(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const (
 		codes    = "CREATE VIEW codes AS SELECT 1 AS id, 'private' AS code;"

@@ -317,7 +317,10 @@ func TestCommittedChangesNoResponseOfAWriteWithRequire(t *testing.T) {
 	onEach(t, func(t *testing.T, w *world) {
 		before := w.dump()
 		values := object{"id": "$id", "ticket_id": "$id", "user_id": "ann", "seen": "$seen"}
-		for _, def := range []tidewire.Write{{Update: object{"note": "a"}}, {Update: object{"seen": "$seen"}}, {Insert: values}, {Upsert: values}, {Delete: true}} {
+		for index, def := range []tidewire.Write{{Update: object{"note": "a"}}, {Update: object{"seen": "$seen"}}, {Insert: values}, {Upsert: values}, {Delete: true}} {
+			if !w.runsCase(index) {
+				continue
+			}
 			def.Entity = "marker"
 			var responses [2]string
 			for i, hooks := range [][]tidewire.WebhookType{nil, committed} {

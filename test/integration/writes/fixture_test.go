@@ -27,8 +27,6 @@ import (
 	"github.com/tidewire/tidewire/live/query"
 )
 
-//testenv:norace The oracles are too slow with the detector, which other tests of the engine have.
-
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }
 
 const backendKey = "backend-key-of-the-tests-of-writes"
@@ -79,12 +77,19 @@ const (
 
 func onEach(t *testing.T, f func(t *testing.T, w *world)) {
 	t.Parallel()
-	for _, kind := range []string{onSQLite, onPostgres, onPolicies} {
+	for _, kind := range worldKinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			f(t, newWorld(t, kind, nil))
 		})
 	}
+}
+
+var worldKinds = []string{onSQLite, onPostgres, onPolicies}
+
+// runsCase deals the cases of a table out to the kinds of world. In make long, each runs them all.
+func (w *world) runsCase(i int) bool {
+	return testenv.Long() || worldKinds[i%len(worldKinds)] == w.kind
 }
 
 // world is a database with a node.

@@ -142,7 +142,7 @@ func TestListLocksInKeyOrderAndWritesInItsOwn(t *testing.T) {
 }
 
 func TestListBeyondItsBudgetChangesNothing(t *testing.T) {
-	testenv.Heavy(t)
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.addCards(1000)
 		fill := w.declare(steps(tidewire.Step{Entity: "card", Each: "$ids", Key: object{"id": "$item"}, Update: object{"body": "$body", "stock": 1}}))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -51,6 +52,7 @@ func TestWritesFollowTheForeignKeyOfALooseReference(t *testing.T) {
 }
 
 func TestResponsesFollowTheForeignKeyOfALooseReference(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, inc := range []query.Include{{Many: "remark", By: "page"}, {Many: "remark", Through: "pins (page, remark)"}} {
 		w := worldOfLooseReferences(t, tidewire.Entity{})
@@ -68,6 +70,7 @@ func TestResponsesFollowTheForeignKeyOfALooseReference(t *testing.T) {
 
 // This test is not parallel, because it changes deadlines of the whole process.
 func TestWriteRulesFollowMigrationsOfALooseReference(t *testing.T) {
+	testenv.Rare(t)
 	const pages = "CREATE TABLE pages (id varchar(9) PRIMARY KEY, team int); INSERT INTO pages VALUES ('a', 2); CREATE TABLE marks (id integer PRIMARY KEY, remark int);"
 	for name, c := range map[string]struct {
 		kind, schema, migration string

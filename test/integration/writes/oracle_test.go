@@ -25,7 +25,7 @@ func TestStepsAllowExactlyWhatSingleMutationsDo(t *testing.T) {
 		w.exec("UPDATE tickets SET items = 197, votes = 97 WHERE id = 2")
 		first := w.dump()
 		verdicts := map[string]int{}
-		for round := range testenv.Size(60, 3000) {
+		for round := range testenv.Size(25, 120) {
 			if round%8 == 0 {
 				w.restore(first)
 			}

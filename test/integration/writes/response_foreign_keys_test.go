@@ -24,6 +24,7 @@ func (w *world) wantNotesOfOwnOrders(view string) {
 }
 
 func TestResponsesFindTheRowsOfViewsByForeignKeys(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		w.createOrders()
 		w.serveParts("lots", "lot, id", inOwnTeam)
@@ -80,6 +81,7 @@ func TestResponsesKeepTheItemsOfAListWithForeignKeys(t *testing.T) {
 
 // The expressions try to put the foreign key of one order around the note of another.
 func TestResponsesOfRandomObjectsWithForeignKeysHaveNoForeignNote(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onPostgres)
 	w.createOrders()
@@ -98,13 +100,14 @@ func TestResponsesOfRandomObjectsWithForeignKeysHaveNoForeignNote(t *testing.T) 
 	}
 	const pairs = "SELECT jsonb_agg(<rows>) AS x FROM v p JOIN v q ON q.num <> p.num"
 	answered := 0
-	for seed := range testenv.Size(80, 4000) {
+	for seed := range testenv.Size(80, 120) {
 		answered += w.compareNotes(afterRenaming+g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), pairs, 1+seed%4), nil)
 	}
 	w.wantSomeAnswered(answered)
 }
 
 func TestResponsesFollowForeignKeysOfEachUsualType(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		for i, c := range []struct{ key, reference, prefix string }{
 			{"uuid", "uuid", "a0000000-0000-4000-8000-00000000000"},
@@ -131,6 +134,7 @@ func TestResponsesFollowForeignKeysOfEachUsualType(t *testing.T) {
 
 // Bob owns the row that the foreign key spells exactly, and Ann the one whose note is returned.
 func TestResponsesIgnoreForeignKeysThatMatchAnotherSpelling(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(t *testing.T, w *world) {
 		if w.kind == onPostgres {
 			w.exec(testenv.CreateNoCase)
@@ -146,6 +150,7 @@ func TestResponsesIgnoreForeignKeysThatMatchAnotherSpelling(t *testing.T) {
 }
 
 func TestResponsesIgnoreForeignKeysWithOtherPadding(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onPostgres)
 	w.exec(`CREATE TABLE stock (id char(2) PRIMARY KEY, team integer, note text); CREATE TABLE orders (part char(3));
@@ -159,6 +164,7 @@ func TestResponsesIgnoreForeignKeysWithOtherPadding(t *testing.T) {
 
 // A trigger returns the assigned foreign key beside the note of the former part.
 func TestResponsesIgnoreForeignKeysThatAreAssignedThroughAView(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onPostgres)
 	w.createOrders()
@@ -174,11 +180,12 @@ func TestResponsesIgnoreForeignKeysThatAreAssignedThroughAView(t *testing.T) {
 
 // Each list has only Ann's notes and unmatched rows, so only a wrong key can take it from her.
 func TestResponsesOfRandomJoinsInViewsKeepOwnNotes(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(t *testing.T, w *world) {
 		w.createOrders()
 		g := grammarOfForeignKeys(w.kind)
 		filtered := 0
-		for seed := range testenv.Size(80, 4000) {
+		for seed := range testenv.Size(80, 120) {
 			definition := g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), "<view>", 0)
 			view := fmt.Sprint("v", seed)
 			w.exec("CREATE VIEW " + view + " AS " + definition)

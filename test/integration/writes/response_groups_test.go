@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -33,6 +34,7 @@ func worldWithParts(t *testing.T, key string, rows int) *world {
 }
 
 func TestResponsesKeepDistinctValuesOutsideAScalarSubquery(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldWithParts(t, "id", 10_010)
 	w.exec("UPDATE parts SET team = 2, note = 'other' WHERE id = 5")
@@ -49,6 +51,7 @@ func TestResponsesKeepDistinctValuesOutsideAScalarSubquery(t *testing.T) {
 }
 
 func TestResponsesDoNotJudgeOneSampleByAnother(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldWithParts(t, "id", 2)
 	const sample = afterRenaming + ", s AS (SELECT * FROM parts TABLESAMPLE BERNOULLI (%d)) "
@@ -64,6 +67,7 @@ func TestResponsesDoNotJudgeOneSampleByAnother(t *testing.T) {
 
 // The least id and the least code of Ann's two parts are together the key of Bob's.
 func TestResponsesTakeTheWholeKeyOfOneRowOfAGroup(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldWithParts(t, "id, code", 1)
 	w.exec("UPDATE parts SET team = 2, note = 'other'; INSERT INTO parts (id, code) VALUES (1, 'c2'), (2, 'c1')")
@@ -73,6 +77,7 @@ func TestResponsesTakeTheWholeKeyOfOneRowOfAGroup(t *testing.T) {
 }
 
 func TestResponsesFollowTheElementsOfASubquerysList(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := payrollOnPostgres(t)
 	const list = "(SELECT jsonb_agg(jsonb_build_object('s', salary)) FROM people p WHERE p.id = 1)"
@@ -80,6 +85,7 @@ func TestResponsesFollowTheElementsOfASubquerysList(t *testing.T) {
 }
 
 func TestResponsesLoseOnlyTheRowWhoseRuleRaises(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, key := range []string{"id", "id, code"} {
 		w := newWorld(t, onPolicies, nil)
@@ -104,6 +110,7 @@ func TestResponsesLoseOnlyTheRowWhoseRuleRaises(t *testing.T) {
 
 // Each branch is behind only one of the two merged rows, so "no row" must not be chosen for both.
 func TestResponsesJudgeAMergedValueByARowThatHasIt(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldWithParts(t, "id", 2)
 	const either = "(SELECT note FROM parts WHERE id = 1 AND t.id = 1 UNION ALL SELECT note FROM parts WHERE id = 2 AND t.id = 2)"
@@ -115,6 +122,7 @@ func TestResponsesJudgeAMergedValueByARowThatHasIt(t *testing.T) {
 
 // In both merged rows, the alternative that is not chosen is Bob's and has the least key.
 func TestResponsesDoNotJudgeAMergedValueByItsUnusedAlternatives(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldWithParts(t, "id", 2)
 	w.exec("UPDATE parts SET team = 2, note = 'other' WHERE id = 1")
@@ -127,6 +135,7 @@ func TestResponsesDoNotJudgeAMergedValueByItsUnusedAlternatives(t *testing.T) {
 }
 
 func TestResponsesKeepDistinctObjectsFromTwoLargeTables(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, kind := range []string{onPostgres, onSQLite} {
 		w := newWorld(t, kind, nil)
@@ -147,6 +156,7 @@ func TestResponsesKeepDistinctObjectsFromTwoLargeTables(t *testing.T) {
 
 // The inner boss is the one of q, although teams has such a column too.
 func TestResponsesKeepADistinctListThatUsesAnOuterName(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldWithParts(t, "id", 2)
 	for _, from := range []string{

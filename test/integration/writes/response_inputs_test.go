@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -54,6 +55,7 @@ func TestResponsesGiveAGuardTheListThatSelectsTheRow(t *testing.T) {
 }
 
 func TestGuessesRevealNothingIfAGuardAllowsOnlyAnAbsentInput(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		for where, conflicts := range map[string]bool{
@@ -73,6 +75,7 @@ func TestGuessesRevealNothingIfAGuardAllowsOnlyAnAbsentInput(t *testing.T) {
 }
 
 func TestResponsesNeedAValueThatTheDeclaredInputTakes(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		for _, c := range []struct {
@@ -105,6 +108,7 @@ func TestResponsesNeedAValueThatTheDeclaredInputTakes(t *testing.T) {
 }
 
 func TestResponsesFindSeveralInputsInOneValue(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		if w.kind != onSQLite {
@@ -126,6 +130,7 @@ func TestResponsesFindSeveralInputsInOneValue(t *testing.T) {
 }
 
 func TestWhereProbesOnlyTheColumnOfAnInputWithAMax(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		payroll := payrollWhere("owner = $who")

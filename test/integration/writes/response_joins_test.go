@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // Bob's part is on the left, and matches nothing. The shared column then has Ann's note.
 func TestResponsesJudgeASharedColumnByBothSidesOfItsJoin(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	const left, right = "(SELECT note FROM parts WHERE id = 1) a", "(SELECT note FROM parts WHERE id = 2) b"
 	for _, kind := range []string{onPostgres, onSQLite} {
@@ -51,6 +53,7 @@ func (w *world) wantNoNoteForBob(notes string) {
 
 // Both branches have Ann's note, so each could leave it to the other.
 func TestResponsesJudgeAValueThatTwoBranchesHave(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, kind := range []string{onPostgres, onSQLite} {
 		w := newWorld(t, kind, nil)
@@ -67,6 +70,7 @@ func TestResponsesJudgeAValueThatTwoBranchesHave(t *testing.T) {
 }
 
 func TestResponsesDoNotSendAViewThatUnitesTwoTablesUnfiltered(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, kind := range []string{onPostgres, onSQLite} {
 		w := newWorld(t, kind, nil)
@@ -83,6 +87,7 @@ func TestResponsesDoNotSendAViewThatUnitesTwoTablesUnfiltered(t *testing.T) {
 
 // Some query builders return a row and its relations as nested arrays.
 func TestResponsesKeepNestedArraysForTheirOwner(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for kind, array := range map[string]string{onPostgres: "json_build_array", onSQLite: "json_array"} {
 		w := newWorld(t, kind, nil)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // wantOnlyForAnn expects a text in Ann's response, and Ann's salary in none of Bob's.
@@ -28,6 +29,7 @@ func payrollOnPostgres(t *testing.T) *world {
 
 // Most of these objects get the id of Bob's row, which must not make Ann's salary his.
 func TestResponsesDoNotTrustAReplacedKeyInJSON(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := payrollOnPostgres(t)
 	const deleted = "WITH d AS (DELETE FROM people WHERE id = 1 RETURNING id, salary) SELECT "
@@ -86,6 +88,7 @@ func TestResponsesFindKeysInTheFormsThatQueryBuildersWrite(t *testing.T) {
 }
 
 func TestResponsesKeepADefaultObject(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)
@@ -101,6 +104,7 @@ func TestResponsesKeepADefaultObject(t *testing.T) {
 }
 
 func TestResponsesFailNoWriteByASubqueryThatItWouldNotRun(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)
@@ -115,6 +119,7 @@ func TestResponsesFailNoWriteByASubqueryThatItWouldNotRun(t *testing.T) {
 }
 
 func TestResponsesRepeatNoVolatileFunctionAndStoreANewColumn(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := payrollOnPostgres(t)
 	w.exec(annAndBob + `; CREATE TABLE log (entry jsonb);

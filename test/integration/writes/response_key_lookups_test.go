@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/storage/sqlite"
@@ -31,6 +32,7 @@ func (w *world) serveStock(table, lotType, idType, options string, rows int) {
 }
 
 func TestResponsesTellSimilarKeysApartInLargeTables(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onSQLite)
 	for i, c := range []struct {
@@ -96,6 +98,7 @@ func (w *world) wantNotesOfAnn(want string, sql ...string) {
 }
 
 func TestResponsesDoubtOnlyConvertedKeysBesideSimilarKeys(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onSQLite)
 	w.serveSimilarStock()
@@ -110,6 +113,7 @@ func TestResponsesDoubtOnlyConvertedKeysBesideSimilarKeys(t *testing.T) {
 }
 
 func TestResponsesDoubtSimilarKeysAfterTheCommit(t *testing.T) {
+	testenv.Rare(t)
 	w := worldOfTwoOwners(t, onSQLite)
 	w.serveSimilarStock()
 	setDeadline(t, timing.NewRows, 0)
@@ -130,6 +134,7 @@ func (d *busyDatabase) Read(ctx context.Context, f func(feed.Snapshot) error) er
 }
 
 func TestResponsesLookForSimilarKeysWithoutAFreeConnection(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onSQLite)
 	busy := &busyDatabase{Database: w.db.(*sqlite.Database)}

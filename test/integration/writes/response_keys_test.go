@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 func TestResponsesJudgeARowWhoseKeyIsNotReturned(t *testing.T) {
@@ -40,6 +41,7 @@ func TestResponsesJudgeARowWhoseKeyIsNotReturned(t *testing.T) {
 }
 
 func TestResponsesNeedNoGrantOnAKeyThatIsNotReturned(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onPolicies, nil)
 	w.createStaff()
@@ -53,6 +55,7 @@ func TestResponsesNeedNoGrantOnAKeyThatIsNotReturned(t *testing.T) {
 
 // SQLite describes a scalar subquery as the column that it selects.
 func TestResponsesTakeNoKeyFromASubquery(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.exec("INSERT INTO people (id, owner) VALUES (2, 'bob'); CREATE TABLE offices (code integer PRIMARY KEY, name text)")
@@ -69,6 +72,7 @@ func TestResponsesTakeNoKeyFromASubquery(t *testing.T) {
 }
 
 func TestResponsesKeepWhatFollowsFromAStatement(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(payrollWhere("owner = $actor.id AND salary = 7001"))

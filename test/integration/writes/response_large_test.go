@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -33,6 +34,7 @@ func (w *world) fillParts(table string, rows int) {
 const inOwnTeam = "team IN (SELECT id FROM teams WHERE boss = $actor.id)"
 
 func TestResponsesJudgeEachRowOfALongList(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		rows := 40
 		if w.kind == onPostgres { // These take two of its combined statements.
@@ -72,6 +74,7 @@ func (w *world) wantEveryThird(sql string, rows int) {
 }
 
 func TestResponsesKeepTheDistinctValuesOfManyRows(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)
@@ -96,6 +99,7 @@ func TestResponsesKeepTheDistinctValuesOfManyRows(t *testing.T) {
 }
 
 func TestResponsesJudgeALongListForABoundedNumberOfValues(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onPostgres, nil)
 	w.createStaff()

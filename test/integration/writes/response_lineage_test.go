@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -72,6 +73,7 @@ func TestResponsesFollowAColumnThroughSubqueries(t *testing.T) {
 }
 
 func TestResponsesOmitAColumnOfAnUnknownRowAndKeepThatOfNone(t *testing.T) {
+	testenv.Rare(t)
 	const renamed = "UPDATE people SET name = 'y' WHERE id = 1 RETURNING "
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
@@ -100,6 +102,7 @@ func TestResponsesOmitAColumnOfAnUnknownRowAndKeepThatOfNone(t *testing.T) {
 
 // The database is the oracle: each statement runs directly, and then as a mutation.
 func TestResponsesChangeNothingThatAStatementStores(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onPolicies, nil)
 	w.createStaff()
@@ -171,6 +174,7 @@ func TestResponsesJudgeEachRowOfAnAggregate(t *testing.T) {
 }
 
 func TestResponsesNeedNoGrantOnTheTableOfAView(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onPolicies, nil)
 	w.createStaff()
@@ -180,6 +184,7 @@ func TestResponsesNeedNoGrantOnTheTableOfAView(t *testing.T) {
 }
 
 func TestResponsesOmitWhatTheTakingOfARowErases(t *testing.T) {
+	testenv.Rare(t)
 	const take = "UPDATE people SET owner = $actor.id, salary = 0 WHERE id = $id"
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
@@ -206,6 +211,7 @@ func TestResponsesOmitWhatTheTakingOfARowErases(t *testing.T) {
 }
 
 func TestResponsesJudgeTheRowsOfAPartition(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onPolicies, nil)
 	w.createStaff()
@@ -217,6 +223,7 @@ func TestResponsesJudgeTheRowsOfAPartition(t *testing.T) {
 }
 
 func TestResponsesKeepSuppliedValuesInEachForm(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		cases := map[string]string{
@@ -240,6 +247,7 @@ func TestResponsesKeepSuppliedValuesInEachForm(t *testing.T) {
 }
 
 func TestResponsesOmitWhatATriggerStoresInALostRow(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		if w.kind == onSQLite {
@@ -265,6 +273,7 @@ func TestResponsesOmitWhatATriggerStoresInALostRow(t *testing.T) {
 }
 
 func TestResponsesSurviveTheRenamingOfAnAddedKey(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)

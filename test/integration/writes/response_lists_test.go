@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 func TestResponsesOfALongListHaveEachRowThatTheUserCanQuery(t *testing.T) {
+	testenv.Rare(t)
 	const items = 300
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
@@ -53,6 +55,7 @@ func TestResponsesOfSeveralStatementsJudgeTheLastVersionOfARow(t *testing.T) {
 }
 
 func TestWhereProbesNoColumnOfAQueryThatLimitsItsInput(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		for _, c := range []struct {
@@ -79,6 +82,7 @@ func TestWhereProbesNoColumnOfAQueryThatLimitsItsInput(t *testing.T) {
 }
 
 func TestResponsesJudgeEachSideOfASelfJoinByItsOwnKey(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onPostgres, nil)
 	w.createStaff()

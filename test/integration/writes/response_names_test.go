@@ -55,6 +55,7 @@ func (w *world) wantNoForeignNote(value string) {
 }
 
 func TestResponsesResolveNamesAsTheDatabaseDoes(t *testing.T) {
+	testenv.Rare(t)
 	long := strings.Repeat("x", 62)
 	values := map[string][]string{
 		onPostgres: {
@@ -118,6 +119,7 @@ func TestResponsesResolveNamesAsTheDatabaseDoes(t *testing.T) {
 }
 
 func TestResponsesOmitValuesThatCannotBeFollowed(t *testing.T) {
+	testenv.Rare(t)
 	const walk = "(WITH RECURSIVE r AS (SELECT id, note FROM parts UNION ALL SELECT * FROM r WHERE false) "
 	values := map[string][]string{
 		onPostgres: {
@@ -173,6 +175,7 @@ func TestResponsesOmitValuesThatCannotBeFollowed(t *testing.T) {
 }
 
 func TestResponsesKeepValuesThatNameNoStoredColumn(t *testing.T) {
+	testenv.Rare(t)
 	values := map[string][]string{
 		onPostgres: {
 			"NULL", "true", "current_date", "localtimestamp", "current_user", "current_schema", "xmax", "parts.xmin::text",
@@ -219,6 +222,7 @@ func TestResponsesKeepValuesThatNameNoStoredColumn(t *testing.T) {
 
 // Both databases accept many keywords as names. The long test tries all of PostgreSQL's.
 func TestResponsesTakeKeywordsForNames(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(t *testing.T, w *world) {
 		words := strings.Fields(`end offset window for fetch only lateral like ilike with replace merge values set
 			zone null distinct recursive indexed left natural over filter within rank user`)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/write"
 )
@@ -77,6 +78,7 @@ var testsOfInputs = []string{
 }
 
 func TestResponsesHaveTheRowsThatSomeInputSelects(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createGrades()
 		for name, guard := range map[string]tidewire.Guard{"no guard": tidewire.Public, "a Go guard": onlyIf(func(tidewire.Access) bool { return true })} {
@@ -100,6 +102,7 @@ func randomTestOfInputs(r *rand.Rand, depth int) string {
 
 // The search for an input is bounded, so an arbitrary condition may withhold a row, but leaks none.
 func TestResponsesLeakNoRowUnderRandomConditions(t *testing.T) {
+	testenv.Rare(t)
 	const conditions = 60
 	onEach(t, func(t *testing.T, w *world) {
 		w.createGrades()

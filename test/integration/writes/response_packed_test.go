@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -51,6 +52,7 @@ func TestResponsesFindTheRowsOfListsWithoutKeys(t *testing.T) {
 }
 
 func TestResponsesOmitAnExpressionOfAnUnknownRow(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)
@@ -65,6 +67,7 @@ func TestResponsesOmitAnExpressionOfAnUnknownRow(t *testing.T) {
 }
 
 func TestResponsesJudgeARowThatAFunctionRearranges(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := payrollOnPostgres(t)
 	const shown = "(to_jsonb(people) - 'token')"
@@ -95,6 +98,7 @@ func TestResponsesJudgeARowThatAFunctionRearranges(t *testing.T) {
 }
 
 func TestResponsesKeepWhatIsComputedFromAWholeRow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := payrollOnPostgres(t)
 	w.exec("CREATE FUNCTION initial(p people) RETURNS text LANGUAGE sql AS 'SELECT upper(p.name)'")
@@ -112,6 +116,7 @@ func TestResponsesKeepWhatIsComputedFromAWholeRow(t *testing.T) {
 }
 
 func TestResponsesTellCompositeKeysApartInAList(t *testing.T) {
+	testenv.Rare(t)
 	const inTeam = "x IN (SELECT id FROM teams)"
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
@@ -128,6 +133,7 @@ func TestResponsesTellCompositeKeysApartInAList(t *testing.T) {
 }
 
 func TestResponsesCountDistinctRowsAsTheStatementDoes(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onSQLite, nil)
 	w.createStaff()
@@ -143,6 +149,7 @@ func TestResponsesCountDistinctRowsAsTheStatementDoes(t *testing.T) {
 }
 
 func TestResponsesKeepARandomObjectThatHasItsKey(t *testing.T) {
+	testenv.Rare(t)
 	const chosen = "(SELECT json_build_object('id', id, 'salary', salary) FROM people ORDER BY id, random() LIMIT 1)"
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
@@ -153,6 +160,7 @@ func TestResponsesKeepARandomObjectThatHasItsKey(t *testing.T) {
 
 // SQLite runs these subqueries for each row, only because their lists mention it.
 func TestResponsesFindTheKeysOfAListForEachWrittenRow(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onSQLite, nil)
 	w.createStaff()
@@ -169,6 +177,7 @@ func TestResponsesFindTheKeysOfAListForEachWrittenRow(t *testing.T) {
 }
 
 func TestResponsesOmitASubqueryWhoseCopyWouldFindOtherNames(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := payrollOnPostgres(t)
 	const listed = "jsonb_each((SELECT jsonb_build_object('s', salary) FROM people WHERE owner = boss)) e"
@@ -182,6 +191,7 @@ func TestResponsesOmitASubqueryWhoseCopyWouldFindOtherNames(t *testing.T) {
 }
 
 func TestResponsesKeepTheShownMembersOfADifference(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := payrollOnPostgres(t)
 	for _, sql := range []string{
@@ -200,6 +210,7 @@ func TestResponsesKeepTheShownMembersOfADifference(t *testing.T) {
 }
 
 func TestResponsesKeepAJoinedColumnThatAnAuditStores(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onPostgres, nil)
 	w.createStaff()
@@ -210,6 +221,7 @@ func TestResponsesKeepAJoinedColumnThatAnAuditStores(t *testing.T) {
 }
 
 func TestResponsesJudgeEachDistinctListByItsOwnRows(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(ownPayroll)

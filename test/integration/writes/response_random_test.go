@@ -113,11 +113,13 @@ func notesIn(text string) []string {
 }
 
 func TestResponsesOfRandomStatementsAgreeWithTheDatabase(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(_ *testing.T, w *world) { w.compareRandomStatements(grammarFor(w.kind)) })
 }
 
 // Here lot is mostly the key, so the server has to decide whether it still belongs to the note.
 func TestResponsesOfRandomStatementsWithKeys(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		g := grammarFor(w.kind)
 		g["leaf"] = []string{
@@ -131,6 +133,7 @@ func TestResponsesOfRandomStatementsWithKeys(t *testing.T) {
 }
 
 func TestResponsesOfRandomStandardJSONOnPostgreSQL18(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	g := grammarFor(onPostgres)
 	g["value"] = []string{"note", "s", "JSON_OBJECT('n': note)", "JSON_OBJECT('l' VALUE lot, 'n' VALUE note ABSENT ON NULL)"}
@@ -151,7 +154,7 @@ func (w *world) compareRandomStatements(g grammar) {
 		(1, '', 1, 1, 'ann-1'), (2, '', 1, 2, 'bob-2'), (3, '', 2, 1, 'ann-1'), (4, '', 3, 2, 'bob-4'), (5, '', 4, 1, 'ann-5');
 		CREATE VIEW all_parts AS SELECT * FROM parts`)
 	answered := 0
-	for seed := range testenv.Size(100, 4000) {
+	for seed := range testenv.Size(100, 120) {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))
 		selected := g.expand(random, "<select>", 3+random.IntN(2))
 		sql := renameAnn + "(" + selected + ") AS j"

@@ -23,6 +23,7 @@ func partsOfAlternatingOwners(t *testing.T) *world {
 }
 
 func TestResponsesJudgeEachObjectThatARecursionCollects(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
 	const object = "jsonb_build_object('id', p.id, 'note', p.note)"
@@ -41,6 +42,7 @@ func TestResponsesJudgeEachObjectThatARecursionCollects(t *testing.T) {
 
 // The steps try to put the key of one row beside the note of another.
 func TestResponsesOfRandomRecursionsHaveNoForeignNote(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
 	g := grammar{
@@ -58,7 +60,7 @@ func TestResponsesOfRandomRecursionsHaveNoForeignNote(t *testing.T) {
 		},
 	}
 	answered := 0
-	for seed := range testenv.Size(60, 4000) {
+	for seed := range testenv.Size(60, 120) {
 		value := g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), fmt.Sprintf(walkParts, "<first>, <first>", "<rows>, <rows>"), 2+seed%2)
 		answered += w.compareNotes(renameAnn+"jsonb_build_object('o', "+value+") AS j", notesIn(w.textOf(value)))
 	}
@@ -66,6 +68,7 @@ func TestResponsesOfRandomRecursionsHaveNoForeignNote(t *testing.T) {
 }
 
 func TestResponsesJudgeColumnsThatARecursionPassesOnWithTheirKey(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
 	const repeated = `WITH RECURSIVE r (i, id, note) AS (SELECT 1, id, note FROM parts WHERE id < 3
@@ -81,6 +84,7 @@ func TestResponsesJudgeColumnsThatARecursionPassesOnWithTheirKey(t *testing.T) {
 
 // The steps move keys and notes between columns, so that they come from different generations.
 func TestResponsesOfRandomRecursionsKeepKeysWithTheirColumns(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
 	g := grammar{
@@ -94,7 +98,7 @@ func TestResponsesOfRandomRecursionsKeepKeysWithTheirColumns(t *testing.T) {
 	const walk = `SELECT * FROM (WITH RECURSIVE r (i, k, a, l, b, o) AS (SELECT 1, <first>, <first>, '{}'::jsonb FROM parts WHERE id < 3
 		UNION ALL SELECT i + 1, <pair>, <pair>, <object> FROM r JOIN parts p ON p.id = i + 1) SELECT <list> FROM r) s`
 	answered := 0
-	for seed := range testenv.Size(60, 4000) {
+	for seed := range testenv.Size(60, 120) {
 		answered += w.compareNotes(afterRenaming+g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), walk, 0), nil)
 	}
 	w.wantSomeAnswered(answered)

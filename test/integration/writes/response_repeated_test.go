@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 func TestRepeatedResponsesAskALateGuardAboutThePresentRow(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(teamPayroll)

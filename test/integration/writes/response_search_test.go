@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -48,6 +49,7 @@ func guardedPayroll(where string, guard tidewire.Guard, optional ...string) tide
 }
 
 func TestResponsesFindAnInputThatTheGuardAllows(t *testing.T) {
+	testenv.Rare(t)
 	fromOwnTeam := guardOver(func(user string, in payrollInput) bool { return in.From >= teamOf[user] })
 	longText := guardOver(func(user string, in payrollInput) bool { return in.Team == teamOf[user] && len(in.Text) >= 3 })
 	ownTeamAsString := onlyIf(func(a tidewire.Access) bool {
@@ -90,6 +92,7 @@ func TestResponsesFindAnInputThatTheGuardAllows(t *testing.T) {
 }
 
 func TestResponsesFindInputsForCalendarsTagsAndSearches(t *testing.T) {
+	testenv.Rare(t)
 	annIf := func(allows func(in map[string]any) bool) tidewire.Guard {
 		return onlyIf(func(a tidewire.Access) bool {
 			var in map[string]any
@@ -148,6 +151,7 @@ func TestResponsesFindInputsForCalendarsTagsAndSearches(t *testing.T) {
 }
 
 func TestResponsesTakeNoInputFromASecret(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.exec("CREATE TABLE links (id integer PRIMARY KEY, person integer, code text); INSERT INTO links VALUES (1, 1, 'code')")
@@ -169,6 +173,7 @@ func TestResponsesTakeNoInputFromASecret(t *testing.T) {
 }
 
 func TestResponsesStopAskingOnceAGuardHasAllowed(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		var calls atomic.Int64
@@ -204,6 +209,7 @@ func TestResponsesAskFewQuestionsAboutOptionalFilters(t *testing.T) {
 }
 
 func TestResponsesOutlastAGuardThatFailsOnSomeInputs(t *testing.T) {
+	testenv.Rare(t)
 	needsText := func(ctx context.Context, a tidewire.Access) error {
 		if string(a.Input) == `{"team":1,"text":""}` {
 			return errors.New("the text is empty")
@@ -230,6 +236,7 @@ func TestResponsesOutlastAGuardThatFailsOnSomeInputs(t *testing.T) {
 }
 
 func TestGuessesAreRetriedIfAGuardFailsBetweenTwoQuestions(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.exec("UPDATE people SET name = 'bob'")
@@ -248,6 +255,7 @@ func TestGuessesAreRetriedIfAGuardFailsBetweenTwoQuestions(t *testing.T) {
 }
 
 func TestResponsesNeedNoInputOfAnIncludeThatTheGuardIgnores(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		payroll := guardedPayroll("", anyInput)
@@ -261,6 +269,7 @@ func TestResponsesNeedNoInputOfAnIncludeThatTheGuardIgnores(t *testing.T) {
 }
 
 func TestGuessesAreComparedIfOnlyAFixedFilterHidesTheRow(t *testing.T) {
+	testenv.Rare(t)
 	const wrongGuess = `{"input": {"id": 1, "salary": 7001}, "before": {"salary": 5}}`
 	filteredParent := payrollOfTeams(query.Include{By: "team"})
 	filteredParent.Where += " AND id > 5"
@@ -300,6 +309,7 @@ func TestGuessesAreComparedIfOnlyAFixedFilterHidesTheRow(t *testing.T) {
 }
 
 func TestResponsesPassNoDenyListByASpelling(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		// The id of each user happens to be a spelling of the denied team that the guard overlooks.

@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
 )
 
 func TestResponsesNeedTheCodeOfAHiddenLink(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.exec(`CREATE TABLE links (id integer PRIMARY KEY, person integer, maker text, code text);
@@ -49,6 +51,7 @@ func TestResponsesNeedTheCodeOfAHiddenLink(t *testing.T) {
 }
 
 func TestResponsesNeedNoSecretWhereAnyValueCanBeMatched(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		longText := guardOver(func(_ string, in payrollInput) bool { return len(in.Text) >= 3 })
@@ -82,6 +85,7 @@ INSERT INTO spaces VALUES ('s1', 'acme', 'ann', 'k3y'); INSERT INTO joins VALUES
 INSERT INTO sheets VALUES (1, 'x', 7001, 's1', 's1', 'k3y'); INSERT INTO shares VALUES (1, 'k3y', 's1'); INSERT INTO locks VALUES (1, 'k3y');`
 
 func TestResponsesTellNamesFromSecrets(t *testing.T) {
+	testenv.Rare(t)
 	const (
 		member    = "space IN (SELECT space FROM joins WHERE who = $actor.id)"
 		colleague = "tenant IN (SELECT space FROM joins WHERE who = $actor.id)"
@@ -157,6 +161,7 @@ func TestResponsesTellNamesFromSecrets(t *testing.T) {
 }
 
 func TestResponsesOutlastTheRuleOfAnEntityThatTheQueryDoesNotRead(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.serveStaff(payrollWhere("team = 1 OR team IN (SELECT id FROM teams WHERE boss = $who)"))

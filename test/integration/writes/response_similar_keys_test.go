@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -42,6 +43,7 @@ func similarKeys(kind string) (sets [][2]string) {
 
 // Ann owns each row in turn, and Bob the others.
 func TestResponsesTellSimilarKeysApart(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(t *testing.T, w *world) {
 		answered := 0
 		for i, set := range similarKeys(w.kind) {
@@ -92,6 +94,7 @@ func (w *world) declareReadsOf(table, keyType string) map[string]string {
 }
 
 func TestResponsesTrustSQLiteCastsOnlyOfKeysThatTheyKeep(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onSQLite)
 	const isOmitted, isSent = false, true
@@ -134,6 +137,7 @@ func TestResponsesTrustSQLiteCastsOnlyOfKeysThatTheyKeep(t *testing.T) {
 }
 
 func TestResponsesKeepAllDigitsOfSQLiteKeysInJSON(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onSQLite)
 	w.exec(`CREATE TABLE stock (id NOT NULL PRIMARY KEY, team integer, note text);
@@ -144,6 +148,7 @@ func TestResponsesKeepAllDigitsOfSQLiteKeysInJSON(t *testing.T) {
 
 // JSON has the replacement character for both keys.
 func TestResponsesTellAnInvalidKeyFromItsReplacement(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onSQLite)
 	w.exec(`CREATE TABLE stock (id text NOT NULL PRIMARY KEY DEFAULT '', code integer NOT NULL UNIQUE, team integer, n integer, note text);

@@ -58,6 +58,7 @@ func TestResponsesAreTheSameIfTheyAreJudgedAfterTheCommit(t *testing.T) {
 }
 
 func TestResponsesHoldNoLockWhileAnotherTableIsLocked(t *testing.T) {
+	testenv.Rare(t)
 	w := newWorld(t, onPostgres, nil)
 	w.createStaff()
 	w.serveStaff(payrollWhere("team IN VISIBLE team"))
@@ -75,6 +76,7 @@ func TestResponsesHoldNoLockWhileAnotherTableIsLocked(t *testing.T) {
 }
 
 func TestGuessesAreJudgedByWhatTheHolderOfALockCommits(t *testing.T) {
+	testenv.Rare(t)
 	w := newWorld(t, onPostgres, nil)
 	w.createStaff()
 	w.serveStaff(payrollWhere("team IN VISIBLE team"))
@@ -94,6 +96,7 @@ func TestGuessesAreJudgedByWhatTheHolderOfALockCommits(t *testing.T) {
 }
 
 func TestResponsesOmitAQueryThatNeverAnswers(t *testing.T) {
+	testenv.Rare(t)
 	for _, kind := range []string{onSQLite, onPostgres} {
 		t.Run(kind, func(t *testing.T) {
 			w := newWorld(t, kind, nil)

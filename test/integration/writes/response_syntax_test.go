@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 func TestResponsesJudgeOldAndNewRowsOnPostgreSQL18(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOnPostgres(t, 18)
 	statements := []string{
@@ -41,6 +43,7 @@ func TestResponsesJudgeOldAndNewRowsOnPostgreSQL18(t *testing.T) {
 }
 
 func TestResponsesJudgeStandardJSONOnPostgreSQL18(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOnPostgres(t, 16)
 	for _, value := range []string{
@@ -67,6 +70,7 @@ func TestResponsesJudgeStandardJSONOnPostgreSQL18(t *testing.T) {
 }
 
 func TestResponsesJudgeRowsUnderRareFormsOfNames(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOnPostgres(t, 14)
 	for _, sql := range []string{
@@ -104,6 +108,7 @@ func (w *world) wantNoteOnlyForAnn(sql string) {
 }
 
 func TestResponsesFollowViewsThroughASchemaWithoutAccess(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := newWorld(t, onPostgres, nil)
 	w.createStaff()
@@ -137,6 +142,7 @@ func TestResponsesFollowViewsThroughASchemaWithoutAccess(t *testing.T) {
 }
 
 func TestResponsesJudgeTheFirstArgumentOfCoalesce(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		w.wantOwnNotes("coalesce(note, code)")
 		w.wantOwnNotes("nullif(note, code)")
@@ -151,6 +157,7 @@ func TestResponsesJudgeTheFirstArgumentOfCoalesce(t *testing.T) {
 }
 
 func TestResponsesKeepAChoiceWhoseRowIsUnknown(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
 	inherited := fmt.Sprintf(walkParts, "NULL::text, note", "coalesce(b, p.note), b")

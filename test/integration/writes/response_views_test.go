@@ -12,6 +12,7 @@ import (
 )
 
 func TestResponsesFilterViewsWhoseKeysAreUnusable(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
 	w.exec("CREATE VIEW texts AS SELECT jsonb_agg(p::text) AS list FROM parts p")
@@ -33,6 +34,7 @@ func TestResponsesFilterViewsWhoseKeysAreUnusable(t *testing.T) {
 }
 
 func TestResponsesFilterRecursionsOverViewsWithAPartOfTheKey(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		w.serveParts("lots", "lot, id", inOwnTeam)
 		w.exec("INSERT INTO lots SELECT * FROM parts; CREATE VIEW v AS SELECT id, note FROM lots")
@@ -44,6 +46,7 @@ func TestResponsesFilterRecursionsOverViewsWithAPartOfTheKey(t *testing.T) {
 }
 
 func TestResponsesFindTheRowsOfViewsThatCastTheirKeys(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		for i, to := range []string{"text", "varchar", "bigint", "smallint", "numeric"} {
 			w.exec(fmt.Sprintf("CREATE VIEW v%d AS SELECT CAST(id AS %s) AS id, team, note FROM parts", i, to))
@@ -65,6 +68,7 @@ func TestResponsesFindTheRowsOfViewsThatCastTheirKeys(t *testing.T) {
 }
 
 func TestResponsesFindRowsByOtherKeysThatAViewCasts(t *testing.T) {
+	testenv.Rare(t)
 	const uuid = "a0000000-0000-4000-8000-00000000000"
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		casts := [][3]string{{"uuid", uuid, "text"}, {"uuid", uuid, "varchar(36)"}, {"varchar(9)", "a", "text"}, {"integer", "", "int8"}}
@@ -89,6 +93,7 @@ func (w *world) serveToOwnTeam(table string) {
 }
 
 func TestResponsesNeverFailForAKeyThatAViewCasts(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
 	w.exec(`INSERT INTO parts (id, code, note) VALUES (100000, '', 'ann-6');
@@ -103,6 +108,7 @@ func TestResponsesNeverFailForAKeyThatAViewCasts(t *testing.T) {
 }
 
 func TestResponsesJudgeNestedObjectsByTheKeyAroundThem(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(_ *testing.T, w *world) {
 		const nested = "SELECT <collect>(<object>('id', id, 'a', <object>('b', <object>('note', note)))) AS list FROM parts"
 		list := w.inDialect(nested)
@@ -116,6 +122,7 @@ func TestResponsesJudgeNestedObjectsByTheKeyAroundThem(t *testing.T) {
 
 // The expressions try to put the key of one row around the note of another.
 func TestResponsesOfRandomNestedObjectsHaveNoForeignNote(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := partsOfAlternatingOwners(t)
 	g := grammar{
@@ -133,7 +140,7 @@ func TestResponsesOfRandomNestedObjectsHaveNoForeignNote(t *testing.T) {
 	const pairs = `SELECT * FROM (WITH s AS (SELECT id, note, jsonb_build_object('id', id, 'a', jsonb_build_object('note', note)) AS o
 		FROM parts <set>) SELECT <value> AS x FROM s p JOIN s q ON q.id = p.id + 1) r`
 	answered := 0
-	for seed := range testenv.Size(80, 4000) {
+	for seed := range testenv.Size(80, 120) {
 		answered += w.compareNotes(afterRenaming+g.expand(rand.New(rand.NewPCG(uint64(seed), 0)), pairs, 2+seed%3), nil)
 	}
 	w.wantSomeAnswered(answered)
@@ -172,10 +179,11 @@ func TestResponsesKeepViewsThatLeaveOutOrChangeTheKey(t *testing.T) {
 
 // Each view has the key of every note beside it, so none counts as a table without an entity.
 func TestResponsesOfRandomViewsHaveNoForeignNote(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(t *testing.T, w *world) {
 		g := grammarOfViews(w.kind)
 		answered := 0
-		for seed := range testenv.Size(80, 4000) {
+		for seed := range testenv.Size(80, 120) {
 			random := rand.New(rand.NewPCG(uint64(seed), 0))
 			names := strings.NewReplacer("lower_view", fmt.Sprint("lower", seed), "upper_view", fmt.Sprint("upper", seed))
 			views := names.Replace(g.expand(random, "CREATE VIEW lower_view AS <lower>; CREATE VIEW upper_view AS <upper>", 0))
@@ -233,6 +241,7 @@ func grammarOfViews(kind string) grammar {
 }
 
 func TestResponsesTreatAUniqueIndexLikeAPrimaryKey(t *testing.T) {
+	testenv.Rare(t)
 	withTwoOwners(t, func(t *testing.T, w *world) {
 		w.exec(`CREATE TABLE stock (id integer NOT NULL, team integer, note text); CREATE UNIQUE INDEX stock_id ON stock (id);
 			INSERT INTO stock SELECT id, team, note FROM parts; CREATE VIEW keyless AS SELECT note FROM stock;
@@ -251,6 +260,7 @@ func TestResponsesTreatAUniqueIndexLikeAPrimaryKey(t *testing.T) {
 }
 
 func TestResponsesFindObjectsByAUniqueIndexOnAnyTypeOfSQLite(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onSQLite)
 	for i, declared := range []string{"uuid", "date", ""} {

@@ -145,11 +145,8 @@ func TestResponsesShowOnlyWhatTheUserCanQuery(t *testing.T) {
 	}
 	const ledTeam = " AND $team IN (SELECT id FROM teams WHERE boss = $actor.id)"
 	onEach(t, func(t *testing.T, w *world) {
-		if w.kind != onSQLite {
-			testenv.Heavy(t)
-		}
 		w.createStaff()
-		for _, c := range []struct {
+		for i, c := range []struct {
 			name    string
 			payroll tidewire.Query
 			readers string
@@ -169,6 +166,9 @@ func TestResponsesShowOnlyWhatTheUserCanQuery(t *testing.T) {
 			{"include", payrollOfTeams(query.Include{By: "team", Where: "owner = parent.boss"}), "ann"},
 			{"junction", payrollOfTeams(query.Include{Through: "seats (team, person)"}), "ann"},
 		} {
+			if !w.runsCase(i) {
+				continue
+			}
 			w.serveStaff(c.payroll)
 			for _, user := range []string{"ann", "bob"} {
 				for _, r := range staffRequests {
@@ -247,6 +247,7 @@ func TestGuessesInBeforeRevealNothing(t *testing.T) {
 }
 
 func TestResponsesAskAGoGuardInTheSpellingOfTheActor(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		const body = `{"input": {"id": 1, "salary": 7001}, "before": {"salary": 7001}}`
@@ -287,6 +288,7 @@ func TestAnswersThatWereStoredWholeAreNarrowed(t *testing.T) {
 }
 
 func TestGuessesUnderAnUndecidedGuardRevealNothing(t *testing.T) {
+	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		for where, want := range map[string]string{

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -30,6 +31,7 @@ func serveStock(w *world, visible string, writable ...string) {
 }
 
 func TestWritesChangeOneRowWithASharedKey(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, visible := range []string{inOwnTeam, "team = 1"} {
 		w := worldOfSharedKeys(t, visible)
@@ -73,6 +75,7 @@ func TestWritesChangeOneRowWithASharedKey(t *testing.T) {
 }
 
 func TestResponsesTellIncludedRowsWithASharedKeyApart(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfSharedKeys(t, inOwnTeam)
 	name := w.declare(tidewire.Write{SQL: []string{"UPDATE stock SET n = 1 RETURNING id, note"}})
@@ -84,6 +87,7 @@ func TestResponsesTellIncludedRowsWithASharedKeyApart(t *testing.T) {
 }
 
 func TestResponsesTellParentsWithASharedKeyApart(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfSharedKeys(t, "")
 	w.exec(`CREATE TABLE remarks (id integer PRIMARY KEY, stock text, note text);
@@ -105,6 +109,7 @@ func TestResponsesTellParentsWithASharedKeyApart(t *testing.T) {
 }
 
 func TestResponsesTellListedRowsWithASharedKeyApart(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfSharedKeys(t, inOwnTeam)
 	check(w.node.Query(tidewire.Query{Entity: "stock", Guard: tidewire.Public, Definition: query.Definition{Name: "list"}}))
@@ -117,6 +122,7 @@ func TestResponsesTellListedRowsWithASharedKeyApart(t *testing.T) {
 }
 
 func TestCanTellsRowsWithASharedKeyApart(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfSharedKeys(t, inOwnTeam)
 	for id, want := range map[string]bool{"a": true, "A": false, "b": true, "B": false} {
@@ -127,6 +133,7 @@ func TestCanTellsRowsWithASharedKeyApart(t *testing.T) {
 }
 
 func TestResponsesFollowARespelledKeyThatIsNotASharedKey(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	w := worldOfTwoOwners(t, onSQLite)
 	w.exec("CREATE TABLE stock (id text COLLATE NOCASE NOT NULL PRIMARY KEY, team int, note text)")
@@ -140,6 +147,7 @@ func TestResponsesFollowARespelledKeyThatIsNotASharedKey(t *testing.T) {
 }
 
 func TestResponsesOmitAValueCopiedFromASharedKey(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	for _, where := range []string{"note = 'ann-1'", "team = 1"} {
 		w := worldOfSharedKeys(t, inOwnTeam)

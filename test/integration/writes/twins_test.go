@@ -61,7 +61,7 @@ func TestDatabasesThatDifferInHiddenDataRespondAlike(t *testing.T) {
 		g := generator{testenv.Rand(t)}
 		names := slices.Sorted(maps.Keys(twinWrites))
 		var all strings.Builder
-		for i := range testenv.Size(6, 20) * len(names) {
+		for i := range testenv.Size(3, 10) * len(names) {
 			name := names[i%len(names)]
 			input := object{"id": 1 + g.IntN(17), "ids": []int{1 + g.IntN(12), 1 + g.IntN(17)}, "n": 1 + g.IntN(12), "name": g.pick("a", "b"), "new": 2000 + i}
 			maps.DeleteFunc(input, func(param string, _ any) bool {

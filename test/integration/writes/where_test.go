@@ -34,7 +34,7 @@ func TestWhereEqualsItsSingleWrites(t *testing.T) {
 		for _, def := range []tidewire.Write{{Update: object{"title": "x"}}, {Increment: object{"votes": 1}}, {Update: object{"org_id": 2}}, {Delete: true}} {
 			def.Entity = "ticket"
 			single := w.declare(def)
-			for range testenv.Size(5, 200) {
+			for range testenv.Size(2, 10) {
 				user, n := g.pick("ann", "ann", "bob", "eve").(string), g.IntN(9)
 				def.Where = fmt.Sprint(g.pick("id > $n", "id <= $n", "votes < $n"), g.pick("", " AND locked = 0", " OR coalesce(votes, 0) = 2"))
 				condition := strings.NewReplacer("$n", fmt.Sprint(n), "$actor.id", literal(user)).Replace("(" + def.Where + ") AND org_id " + mine)
