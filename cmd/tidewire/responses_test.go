@@ -95,3 +95,25 @@ queries:
 		t.Errorf("advice although another query has all rows and columns:\n%s", out)
 	}
 }
+
+func TestOnlyAnInputThatIsUniqueByItselfMayBeASecret(t *testing.T) {
+	const ddl = `CREATE TABLE "People" (id int PRIMARY KEY, name text, code text UNIQUE, team text, salary int, UNIQUE (team, name));
+		CREATE TABLE teams (team text PRIMARY KEY)`
+	withEachDatabase(t, ddl, func(t *testing.T, url string, _ func(string)) {
+		if !strings.Contains(url, "://") {
+			url = "sqlite:" + url
+		}
+		config := file(t, "tidewire.yaml", "database: "+url+`
+entities: [{name: person, from: People, writable: [name]}]
+queries:
+  - {name: invited, entity: person, where: code = $code AND team = $team, guard: public}
+mutations:
+  - {name: rename, entity: person, update: {name: $name}, guard: public}
+`)
+		out, _, _ := tw(t, nil, "doctor", "-c", config)
+		wantInText(t, out, "do not know a row's code")
+		if strings.Contains(out, "do not know a row's team") {
+			t.Errorf("doctor takes team for unique:\n%s", out)
+		}
+	})
+}

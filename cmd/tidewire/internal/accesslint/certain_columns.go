@@ -15,9 +15,11 @@ import (
 func AlwaysReturned(cfg config.Config, m config.Mutation, entity, column string, t *row.Table) bool {
 	views := viewsOf(cfg, entity)
 	return len(views) == 0 || slices.ContainsFunc(views, func(v view) bool {
+		if v.included || !v.shows(column) || v.query.Visible+v.query.Policy != "" || !v.admitsAllOf(m) {
+			return false
+		}
 		where, _ := syntax.ParseCondition(v.where)
-		unfiltered := v.where == "" || inputFilter{entityNamed(cfg, entity), v.query, t}.selectsAnyRow(where)
-		return v.shows(column) && !v.included && v.query.Visible+v.query.Policy == "" && v.admitsAllOf(m) && unfiltered
+		return v.where == "" || inputFilter{entityNamed(cfg, entity), v.query, t}.selectsAnyRow(where)
 	})
 }
 

@@ -33,6 +33,9 @@ func viewsOf(cfg config.Config, entity string) (views []view) {
 		}
 	}
 	for _, q := range cfg.Queries {
+		if q.Entity != entity && !includesEntity(q.Include, entity) {
+			continue
+		}
 		def := q.Definition()
 		v := view{query: q, columns: def.Exposed(), where: q.Where}
 		if q.Entity == entity && (!def.Derived() || len(def.Group) > 0) {
@@ -41,6 +44,16 @@ func viewsOf(cfg config.Config, entity string) (views []view) {
 		addIncludes(v, q.Include)
 	}
 	return views
+}
+
+// includesEntity reports whether an include on any level shows rows of an entity.
+func includesEntity(includes map[string]config.Include, entity string) bool {
+	for _, inc := range includes {
+		if cmp.Or(inc.One, inc.Many) == entity || includesEntity(inc.Include, entity) {
+			return true
+		}
+	}
+	return false
 }
 
 func (v view) shows(column string) bool { return len(v.columns) == 0 || hasName(v.columns, column) }

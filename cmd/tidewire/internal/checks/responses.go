@@ -6,11 +6,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/exposure"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/feed"
@@ -37,9 +37,10 @@ func (x *examination) responses(ctx context.Context) {
 			}
 		}
 	}
+	unique := sync.OnceValue(func() uniqueColumns { return readUniqueColumns(ctx, x.db) })
 	for _, q := range x.declared.Queries {
 		if !q.Definition.Derived() && slices.Contains(updated, q.Definition.Entity) {
-			x.uniqueInputs(ctx, q)
+			x.uniqueInputs(q, unique)
 		}
 	}
 }
@@ -82,7 +83,7 @@ func (x *examination) restricted(ctx context.Context, m config.Mutation, columns
 }
 
 // uniqueInputs warns of a query that finds rows by a value which may be meant as a secret.
-func (x *examination) uniqueInputs(ctx context.Context, q *query.Query) {
+func (x *examination) uniqueInputs(q *query.Query, unique func() uniqueColumns) {
 	def := q.Definition
 	others := x.cfg
 	others.Queries = slices.Clone(others.Queries)
@@ -105,7 +106,7 @@ func (x *examination) uniqueInputs(ctx context.Context, q *query.Query) {
 			continue
 		}
 		name = q.Table.Columns[i].Name
-		if (shown == nil || slices.Contains(shown, name)) && isUnique(ctx, x.db, q.Table, name) {
+		if (shown == nil || slices.Contains(shown, name)) && unique().has(q.Table, name) {
 			x.warn(accesslint.CodeUniqueInput, def.Name,
 				fmt.Sprintf("query %q: updates of entity %q return its columns also to users who do not know a row's %s", def.Name, def.Entity, name),
 				fmt.Sprintf("if %s is a secret, add it to the entity's hide", name))
@@ -128,22 +129,47 @@ func columnsEqualToInputs(where string) (columns []string) {
 	return columns
 }
 
-// isUnique reports whether a column is known to have a unique index of its own.
-func isUnique(ctx context.Context, db feed.Database, t *row.Table, column string) (unique bool) {
-	q := feed.Select{
-		Table: &row.Table{Engine: t.Engine, Columns: []row.Column{{Type: row.Type{Kind: row.Int, Engine: t.Engine}}}},
-		SQL: `SELECT 1 FROM pg_catalog.pg_index JOIN pg_catalog.pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
-			WHERE indrelid = $1::regclass AND indisunique AND indnkeyatts = 1 AND attname = $2`,
-		Args: []any{sqltext.QuoteTable(t.Identity()), column},
-	}
-	if t.Engine == row.SQLite {
-		q.SQL = `SELECT 1 FROM pragma_index_list(?1) AS l WHERE l."unique" AND (SELECT group_concat(name) FROM pragma_index_info(l.name)) = ?2`
-		q.Args[0] = t.Table
-	}
-	err := db.Read(ctx, func(s feed.Snapshot) error {
-		rows, err := s.Select(ctx, q)
-		unique = len(rows) > 0
+// uniqueColumns has, for each table, the columns that have a unique index of their own. SQLite's
+// tables have no schema here, and their names are in lower case.
+type uniqueColumns map[row.Name][]string
+
+var uniqueColumnsSQL = map[row.Engine]string{
+	row.PostgreSQL: `SELECT nspname::text, relname::text, attname::text FROM pg_catalog.pg_index
+		JOIN pg_catalog.pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
+		JOIN pg_catalog.pg_class c ON c.oid = indrelid JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
+		WHERE indisunique AND indnkeyatts = 1`,
+	row.SQLite: `SELECT '', t.name, (SELECT coalesce(group_concat(name), '') FROM pragma_index_info(l.name))
+		FROM sqlite_schema AS t, pragma_index_list(t.name) AS l WHERE t.type = 'table' AND l."unique"`,
+}
+
+// readUniqueColumns takes one statement for all tables. After an error it returns no columns.
+func readUniqueColumns(ctx context.Context, db feed.Database) uniqueColumns {
+	engine := db.Engine()
+	text := row.Column{Type: row.Type{Kind: row.Text, Engine: engine}}
+	result := &row.Table{Engine: engine, Columns: []row.Column{text, text, text}}
+	var rows []row.Row
+	err := db.Read(ctx, func(s feed.Snapshot) (err error) {
+		rows, err = s.Select(ctx, feed.Select{Table: result, SQL: uniqueColumnsSQL[engine]})
 		return err
 	})
-	return unique && err == nil
+	if err != nil {
+		return nil
+	}
+	unique := uniqueColumns{}
+	for _, r := range rows {
+		table := comparableName(engine, row.Name{Schema: r[0].Text(), Table: r[1].Text()})
+		unique[table] = append(unique[table], r[2].Text())
+	}
+	return unique
+}
+
+func (u uniqueColumns) has(t *row.Table, column string) bool {
+	return slices.Contains(u[comparableName(t.Engine, t.Identity())], column)
+}
+
+func comparableName(engine row.Engine, name row.Name) row.Name {
+	if engine == row.SQLite {
+		return row.Name{Table: strings.ToLower(name.Table)}
+	}
+	return name
 }
