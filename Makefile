@@ -189,7 +189,7 @@ fuzz:
 FULL_SIZE   = long-go long-integration long-faults long-js long-browser
 LONG_PIECES = docs long-cross long-race $(FULL_SIZE) matrix
 SOAK_PIECES = $(FULL_SIZE:long-%=soak-%)
-.PHONY: $(LONG_PIECES) $(SOAK_PIECES) long-deps centrifuge
+.PHONY: $(LONG_PIECES) $(SOAK_PIECES) long-deps backend-deps centrifuge
 
 long:
 	$(MAKE) --keep-going --jobs=1 $(LONG_PIECES)
@@ -202,8 +202,10 @@ $(SOAK_PIECES):
 	$(MAKE) $(@:soak-%=long-%)
 
 $(FULL_SIZE): export TIDEWIRE_TEST_LONG = 1
-long-race long-go long-integration long-faults:
+long-race long-go long-integration:
 	@scripts/stage $@ long-deps nats-server binary go-$@
+long-faults:
+	@scripts/stage $@ long-deps backend-deps nats-server binary go-$@
 long-js:
 	@scripts/stage $@ long-deps nats-server binary js-build js-test js-server
 long-browser:
@@ -215,6 +217,8 @@ matrix:
 
 long-deps: deps
 	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2
+backend-deps:
+	scripts/install-deps bundler puma ruby-rails ruby-pg composer php-laravel-framework php-pgsql
 
 # A browser test builds this within a timeout, which an empty build cache can exceed.
 centrifuge:

@@ -83,6 +83,7 @@ func TestReachAsksAgain(t *testing.T) {
 				return false
 			}
 			asked.Add(1)
+			time.Sleep(time.Millisecond) // The fake clock moves only once all other calls wait.
 			if e := refusal.Load(); e != nil {
 				c.say(string(wire.Refused(wire.Command{Type: m.Type, ID: m.ID}, e).Encode()))
 			} else {

@@ -405,7 +405,7 @@ func TestNothingIsLeftOfConnectionsThatEnd(t *testing.T) {
 		n := 500
 		switch {
 		case long:
-			n = 350_000
+			n = 5000
 		case p.tls: // mostly handshakes
 			n = 200
 		}

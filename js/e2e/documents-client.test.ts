@@ -373,8 +373,8 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
 })
 
 it("the guide's editor tells the truth in Chromium", { timeout: 600_000 }, async () => {
-  // A long run pastes 9 and 14 MB against the default limit, and the gate keeps the proportions.
-  const unit = LONG ? 1 << 20 : 8 << 10
+  // The test pastes 9 and 14 units against a limit of 8. Chromium takes minutes to lay out 14 MB.
+  const unit = LONG ? 64 << 10 : 8 << 10
   const database = await startDatabase('SQLite')
   database.sql(`INSERT INTO pages (id) VALUES (7); INSERT INTO members VALUES (7, 'ann', 'editor')`)
   const server = await DemoServer.start(configuration(database).replace('touch: edited_at', `max_bytes: ${8 * unit}`))

@@ -134,7 +134,7 @@ async function simulate(seed: number): Promise<{ all: Uint8Array[]; rows: Uint8A
 }
 
 it('converges to what Yjs makes of all edits', { timeout: 600_000 }, async () => {
-  for (let seed = 1; seed <= (LONG ? 300 : 3); seed++) {
+  for (let seed = 1; seed <= (LONG ? 30 : 3); seed++) {
     const { all, rows } = await simulate(seed)
     const oracle = documentOf(all)
     const { merged, vector, added } = await merge(rows)

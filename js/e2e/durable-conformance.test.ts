@@ -17,9 +17,6 @@ const LONG = process.env.TIDEWIRE_TEST_LONG === '1'
 const LONG_ONLY = [
   // This one waits 5 s for a long poll that takes 20, and then asserts nothing.
   'on 204 timeout',
-  // Each of these waits 20 s for the end of a long poll.
-  'offset=now with long-poll mode (waits',
-  'offset=now with long-poll on empty stream',
   // These race with lifetimes of a few seconds. Package durable checks them with a fake clock.
   'TTL Expiration Behavior',
   // These compute for seconds, and repeat other tests with more data.
@@ -29,7 +26,8 @@ const LONG_ONLY = [
   'State Hash Verification',
   'chunk-size pagination',
 ]
-const SKIPPED = ['Fork - ', ...(LONG ? [] : LONG_ONLY)]
+/** Each of these waits 20 s for the end of a long poll, so `make long` runs it on one store. */
+const WAITING = ['offset=now with long-poll mode (waits', 'offset=now with long-poll on empty stream']
 
 /** The suite has a fixed prefix and sends no key. Requests go to the nodes in turn. */
 async function startProxy(nodes: readonly DemoServer[]): Promise<Server> {
@@ -82,7 +80,8 @@ durable_streams: [{pattern: '**', guard: 'false'}]
     for (const node of nodes) await node.stop()
     await engine?.stop()
   })
-  beforeEach(({ task, skip }) => skip(SKIPPED.some((part) => task.fullTestName.includes(part))))
+  const skipped = ['Fork - ', ...(LONG ? [] : LONG_ONLY), ...(LONG && store === 'SQLite' ? [] : WAITING)]
+  beforeEach(({ task, skip }) => skip(skipped.some((part) => task.fullTestName.includes(part))))
 
   runConformanceTests(options)
 })

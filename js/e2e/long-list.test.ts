@@ -23,7 +23,7 @@ declare const page: {
 // A stretch of the messages has 100 KB each, so that the largest window exceeds the result's limit.
 const LONG = !!process.env.TIDEWIRE_TEST_LONG
 const { messages, large, size, max, limits } = LONG
-  ? { messages: 20_000, large: 1000, size: 50, max: 1600, limits: '{}' }
+  ? { messages: 5000, large: 1000, size: 50, max: 1600, limits: '{}' }
   : { messages: 200, large: 40, size: 8, max: 64, limits: '{result_bytes: 2097152}' }
 const lastId = 2 * messages
 

@@ -275,13 +275,14 @@ func (b *backend) held(ctx context.Context, t *testing.T, n int, key, title stri
 	free = func() { b.exec("COMMIT") }
 	t.Cleanup(free)
 	answers = make(chan answered, n)
-	for range n {
+	for i := range n {
 		go func() {
 			status, text, err := b.rename(ctx, "ann", key, 1, title)
 			answers <- answered{status, text, err}
 		}()
+		// An idle worker of PHP may accept many connections, so the first writes go one at a time.
+		testenv.Eventually(t, "the writes wait", func() bool { return b.waiting() >= min(i+1, 3) })
 	}
-	testenv.Eventually(t, "the writes wait", func() bool { return b.waiting() >= min(n, 3) })
 	return answers, free
 }
 

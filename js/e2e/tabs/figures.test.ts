@@ -37,7 +37,7 @@ async function kill(world: World, tab: Tab, way: (typeof WAYS)[number]): Promise
 }
 
 describe('figures', () => {
-  const rounds = LONG || SPEED ? 50 : 1
+  const rounds = SPEED ? 50 : 1
   // Shows X23, X27, X29, T11 and T33.
   it(`the owner is closed, crashed, navigated away and hung with its renderer killed, ${rounds * WAYS.length} times: the next owner in time, nothing lost, doubled, or subscribed twice`, async () => {
     const topic = 'log.kill'

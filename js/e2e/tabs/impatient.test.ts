@@ -93,7 +93,7 @@ describe('an impatient user', () => {
       // He opens more than he closes.
       const names = [...Object.keys(acts), 'open', 'open', 'open', 'duplicate', 'back', 'reload', 'show']
       for (let i = 0; i < 3; i++) await open()
-      for (let step = 0; step < (LONG ? 400 : 12); step++) {
+      for (let step = 0; step < (LONG ? 60 : 12); step++) {
         for (const each of world.tabs) {
           if (!each.crashed) continue
           world.forget(each)

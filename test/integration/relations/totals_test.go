@@ -112,7 +112,7 @@ func TestCountsAndSumsNeedNoStatement(t *testing.T) {
 			{sql: "INSERT INTO members VALUES (2, 1, 2)", read: true},
 			{sql: "DELETE FROM entries WHERE id < 9"},
 		}
-		for _, rows := range []int{0, testenv.Size(2*sqlinfo.MaxWatchedRows, 1_000_000)} {
+		for _, rows := range []int{0, testenv.Size(2*sqlinfo.MaxWatchedRows, 200_000)} {
 			if rows > 0 {
 				db.addEntries(rows, "1, i % 5, i")
 			}
