@@ -72,3 +72,15 @@ func TestLimitsNameTests(t *testing.T) {
 		t.Errorf("no row has %v", want)
 	}
 }
+
+func TestModelTestIsPrintedAsItRuns(t *testing.T) {
+	t.Parallel()
+	printed := captures(t, "(?s)```go\n(.*?)```", "CONTRIBUTING.md")
+	source, err := os.ReadFile("../test/integration/contributing_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(printed) == 0 || !strings.Contains(string(source), printed[0]) {
+		t.Errorf("test/integration/contributing_test.go lacks the first Go example of CONTRIBUTING.md: %q", printed)
+	}
+}

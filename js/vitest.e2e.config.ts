@@ -31,8 +31,8 @@ export const config = defineConfig({
     passWithNoTests: skipped.length > 0,
     globalSetup: ['test/seed.ts', 'e2e/setup.ts', 'e2e/setup-browser.ts'],
     setupFiles: ['e2e/each-file.ts'],
-    // The files wait longer than they compute, so three run at a time. Measurements need the machine
-    // to themselves.
+    // The files wait longer than they compute, so three run at a time. Measurements need the
+    // machine to themselves.
     maxWorkers: measures ? 1 : 3,
     // A new worker for each file would load Playwright again each time.
     isolate: everything,

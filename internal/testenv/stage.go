@@ -75,7 +75,10 @@ const OnlyOrdinary = "TIDEWIRE_TEST_ORDINARY"
 // it first, before the test states any other need.
 func Rare(t testing.TB) {
 	t.Helper()
-	if defersTests() || os.Getenv(OnlyOrdinary) == "1" {
+	if os.Getenv(OnlyOrdinary) == "1" {
+		t.Skip("testenv: a rare case, which " + OnlyOrdinary + " leaves out")
+	}
+	if defersTests() {
 		t.Skip("testenv: a rare case, which runs with -run or in make long")
 	}
 }
