@@ -31,8 +31,9 @@ func countRoundTrips(t *testing.T, database string, trips *atomic.Int64) string 
 	return testenv.NewProxy(t, database, testenv.ProxyOptions{Watch: watch}).URL
 }
 
+// This test runs alone. A role that another test creates has the policies planned again, on the
+// connection whose round trips are counted.
 func TestRoleAddsNoRoundTripToAWrite(t *testing.T) {
-	t.Parallel()
 	d := newDatabase(t, teams+policy("docs", "translatable(team)"))
 	const member = "EXISTS (SELECT 1 FROM members m WHERE m.team = docs.team AND m.who = $actor.id)"
 	decl := declarations{writes: map[string]tidewire.Write{}}
