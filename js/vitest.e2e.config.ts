@@ -10,7 +10,7 @@ const LONG_ONLY = [
   'e2e/workspace.test.ts',
   'e2e/server-actions.test.ts',
   'e2e/next-route.test.ts',
-  'e2e/documents-{crash,tiptap,blocknote,speed,memory,tags}.test.ts',
+  'e2e/documents-{crash,tiptap,blocknote,speed,memory}.test.ts',
   'e2e/firefox/**',
   'e2e/{todo,tracker}.test.ts',
   'e2e/{centrifuge,runtimes,figures}.test.ts',

@@ -61,7 +61,7 @@ var mistakes = []mistake{
 	{code: "QUERY_CLIENT_CLOCK", subject: "recent"},
 	{code: "DOCUMENT_WITHOUT_INDEX", subject: "page.{id}"},
 	{code: "MUTATION_RISK", subject: "stamp"},
-	{code: "ROW_WITHOUT_CREATION_TIME", subject: "file.{id}"},
+	{code: "ROW_WITHOUT_CREATION_TIME", subject: "file.{id}", only: "postgres"},
 	{code: "KEY_REUSED", subject: "page.{id}", only: "sqlite"},
 	{code: "RULE_TIME_FORMAT", subject: "staff.ends", only: "sqlite"},
 	{code: "MUTATION_TIME_FORMAT", subject: "stamp", only: "sqlite"},

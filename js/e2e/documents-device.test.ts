@@ -261,7 +261,6 @@ async function whileStopped(tab: Page, change: () => unknown): Promise<void> {
   await server.stop()
   await has(tab, { status: 'offline' })
   await change()
-  // A migration takes the change out of SQLite's log.
   database.sql(`ALTER TABLE pages ADD extra_${database.page()} int`)
   await server.start()
 }
@@ -293,7 +292,7 @@ it('a move and the loss of all history set each copy aside, and the page can bri
   for (const one of [tab, other]) await hasAside(one)
 })
 
-it('a row that may only have moved does not erase the last copy of an edit', async () => {
+it('a move and a restore do not erase the last copy of an edit', async () => {
   const { id, tab } = await begin()
   const backup = Y.mergeUpdates(database.rows(id))
   await append(tab, 'two')
@@ -302,19 +301,8 @@ it('a row that may only have moved does not erase the last copy of an edit', asy
     moveAndLose(id)
     database.insert(id, backup)
   })
-  await has(tab, { editable: false, reason: expect.stringContaining('may belong to a deleted row') })
-  await storedCopies(tab)
-  await tab.goto('about:blank')
-  const plain = yWebsocket(server.url, `page.${id}`, { user: 'bob' })
-  await expect.poll(() => plain.closes).not.toEqual([])
-  expect(plain.doc.getXmlFragment('default').toString()).toBe('')
-
-  const headers = { authorization: `Bearer ${KEY}` }
-  await fetch(`${server.url}/v1/row-guards/document/page.${id}/adopt`, { method: 'POST', headers })
-  await tab.goto(urlOf(id))
   await has(tab, { status: 'saved' })
   expect(table(id)).toBe('<paragraph>onetwo</paragraph>')
-  expect(plain.closes).toEqual([4422])
 })
 
 it('the only copy of a moved document is kept when its table gets a time of creation', async () => {

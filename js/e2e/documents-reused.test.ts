@@ -79,7 +79,7 @@ describe.each(Object.entries({ hocuspocus, yWebsocket }))('%s', (_, connect) => 
     await stored(id).toBe('secret, queued secret')
   })
 
-  it('an old tab is refused after a reuse that no server has seen', async () => {
+  it('an old tab is refused after a reuse and a migration while no server ran', async () => {
     const id = database.page()
     const old = await open(connect, id)
     append(old.doc, 'secret')
@@ -87,7 +87,6 @@ describe.each(Object.entries({ hocuspocus, yWebsocket }))('%s', (_, connect) => 
     await old.disconnect()
     await server.stop('SIGTERM')
     reuse(id)
-    // A migration takes the change out of SQLite's log.
     database.sql(`ALTER TABLE pages ADD extra_${id} int`)
     await server.start()
     old.reconnect()

@@ -61,21 +61,7 @@ it.each([
   expect(originOf(lineage, { type: 'opened', actor: 'ann', maxBytes: 1, ...row }, unsaved)).toBe(origin)
 })
 
-const TAG = 2 ** 30 + 2 ** 28
 const PROVISIONAL = 2 ** 30 + 2 ** 29
-const END = PROVISIONAL + 2 ** 28 + 1
-
-it.each([
-  ['no tag', { 1: 5 }, {}, 'this-row'],
-  ['a tag that the row has', { 1: 5, 7: TAG, 8: PROVISIONAL, 9: END }, { 1: 2, 7: TAG }, 'this-row'],
-  ['a tag that has not retired an older one', { 1: 5, 7: TAG, 8: PROVISIONAL }, { 7: TAG }, 'uncertain'],
-  ['a tag that the row lacks', { 1: 5, 7: TAG }, { 1: 5 }, 'uncertain'],
-  ['a provisional tag and nothing to send', { 1: 5, 8: PROVISIONAL }, { 1: 5 }, 'this-row'],
-  ['a provisional tag and unknown text', { 1: 5, 8: PROVISIONAL }, {}, 'uncertain'],
-])("judges an earlier client's copy with %s", (_, content, stored, origin) => {
-  const opened = { type: 'opened', actor: 'ann', maxBytes: 1, marks, vector: encode(stored) } as const
-  expect(originOf({ generation: 0, inherited: vectorOf(content) }, opened, true)).toBe(origin)
-})
 
 it('a provisional tag is no edit that the server has lost', () => {
   const opened = { type: 'opened', actor: 'ann', maxBytes: 1, ...rekeyed, vector: encode({ 1: 5 }) } as const

@@ -48,10 +48,6 @@ func historyOf(ctx context.Context, s feed.Snapshot, t *row.Table, after int64, 
 	if err != nil || len(cuts) == 0 {
 		return h, err
 	}
-	if cuts[0][0].IsNull() {
-		h.earlier, err = layoutsBeforeNewTriggers(ctx, s, t, after)
-		return h, err
-	}
 	next, err := number(ctx, s, "SELECT "+presentDef, t.Table)
 	if err != nil {
 		return h, err
@@ -59,7 +55,7 @@ func historyOf(ctx context.Context, s feed.Snapshot, t *row.Table, after int64, 
 	needed = slices.Concat(needed, namesOf(t, t.Key))
 	for _, cut := range cuts {
 		var l Layout
-		isKnown := json.Unmarshal([]byte(cut[0].Text()), &l) == nil
+		isKnown := !cut[0].IsNull() && json.Unmarshal([]byte(cut[0].Text()), &l) == nil
 		if !isKnown || l.Next != next || slices.ContainsFunc(needed, l.lacks) {
 			break
 		}
@@ -67,28 +63,6 @@ func historyOf(ctx context.Context, s feed.Snapshot, t *row.Table, after int64, 
 		next = l.Def
 	}
 	return h, nil
-}
-
-// endedDefsSQL selects the former defs that have entries behind the last cut with another reason
-// than the two given ones.
-const endedDefsSQL = `SELECT DISTINCT def FROM main._tidewire_changes
-	WHERE def IN (SELECT def FROM main._tidewire_tables WHERE name IS NULL)
-	AND id > (SELECT coalesce(max(id), ?1) FROM main._tidewire_changes WHERE id > ?1 AND op = ?2 AND v0 NOT IN (?3, ?4))
-	ORDER BY def DESC LIMIT ?5`
-
-// layoutsBeforeNewTriggers infers what the cuts of an earlier release do not store. Each def ends
-// with a cut. So if the only cuts behind its last entry are for new triggers of one table, it
-// belongs to that table, and has the present columns.
-func layoutsBeforeNewTriggers(ctx context.Context, s feed.Snapshot, t *row.Table, after int64) (layouts []Layout, _ error) {
-	var columns []string
-	for _, column := range t.Columns {
-		columns = append(columns, column.Name)
-	}
-	defs, err := selectColumn(ctx, s, integer, endedDefsSQL, after, int64(OpCut), t.Table+HasNewTrigger, UndoneMigration, int64(maxLayouts))
-	for _, def := range defs {
-		layouts = append(layouts, Layout{Def: def[0].Int(), Columns: columns})
-	}
-	return layouts, err
 }
 
 func (l Layout) lacks(column string) bool { return !slices.Contains(l.Columns, column) }

@@ -6,10 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -138,24 +136,6 @@ func TestIncludesFindAllRowsWithASharedKey(t *testing.T) {
 			t.Errorf("after %s: got %s, want %s", step.sql, got, step.want)
 		}
 	}
-}
-
-func TestScansTellRowsWithASharedKeyApart(t *testing.T) {
-	testenv.Rare(t)
-	db, _ := openSharedKeys(t)
-	table := db.table("stock")
-	check(t, db.Read(t.Context(), func(s feed.Snapshot) error {
-		first := must(rowscan.KeysAfter(t.Context(), s, table, nil, 1))
-		if rest := must(rowscan.KeysAfter(t.Context(), s, table, first[0], 9)); len(rest) != 2 {
-			t.Errorf("got the keys %v after %v, want both others", rest, first)
-		}
-		for id, want := range map[string]bool{"a": true, "A": false} {
-			if got := must(rowscan.IsUniqueIn(t.Context(), s, table, row.Row{row.TextValue(id)}, 1, nil)); got != want {
-				t.Errorf("the note of %s is unique: got %t, want %t", id, got, want)
-			}
-		}
-		return nil
-	}))
 }
 
 func TestEntitiesTellRowsWithASharedKeyApart(t *testing.T) {

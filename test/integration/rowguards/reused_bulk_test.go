@@ -109,7 +109,6 @@ func TestBulkChangesLockNoNewKeyOut(t *testing.T) {
 	db.Exec(insertProjects(1))
 	n.wantRead("ann/acme", logOf(101), "entries")
 
-	n.letWritesWait()
 	resume := n.feed.stall()
 	db.Exec(truncate)
 	db.Exec("INSERT INTO projects (id, org) VALUES (9000, 'acme')")

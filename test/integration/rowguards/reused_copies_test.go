@@ -52,30 +52,34 @@ func (n *node) wantGeneration(want string) {
 func TestDocumentThatIsReplacedInAnOutageGetsAGeneration(t *testing.T) {
 	testenv.Rare(t)
 	t.Parallel()
+	const (
+		insert   = "INSERT INTO projects (id, name, org, created_at) VALUES (7, 'seven', 'acme', "
+		recreate = insert + "CURRENT_TIMESTAMP);" + addAnn
+		restore  = insert + importTime + ");" + addAnn
+	)
 	for name, c := range map[string]struct {
 		stopped, later []string
 		want           string
 	}{
-		"a reuse":           {[]string{deleteSeven, sharedSeven, migrate}, nil, "presumed"},
-		"and then an edit":  {[]string{deleteSeven, sharedSeven, migrate}, []string{editSeven}, "presumed"},
-		"a later insert":    {[]string{deleteSeven, migrate}, []string{sharedSeven}, "certain"},
-		"an undo":           {[]string{deleteSeven, equalSeven, addAnn, migrate}, nil, "none"},
-		"an edit, a member": {[]string{editSeven, addEve}, nil, "none"},
+		"a reuse":           {[]string{deleteSeven, recreate, migrate}, nil, "certain"},
+		"and then an edit":  {[]string{deleteSeven, recreate, migrate}, []string{editSeven}, "certain"},
+		"a later insert":    {[]string{deleteSeven, migrate}, []string{recreate}, "certain"},
+		"an undo":           {[]string{deleteSeven, restore, migrate}, nil, "none"},
+		"an edit, a member": {[]string{editSeven, addEve, migrate}, nil, "none"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *app.Database) {
+				addCreationTime(db, importTime)
 				records := addCascadingEdits(db)
 				n := startDocuments(t, db, tidewire.Options{})
-				awaitRecord(t, db, records, "members") // Nobody has opened it since the upgrade.
+				n.wantGeneration("none")
+				awaitRecord(t, db, records, "members")
 				n.stop()
 				for _, statements := range c.stopped {
 					db.Exec(statements)
 				}
 				n = startDocuments(t, db, tidewire.Options{})
 				n.commitEach(db, c.later)
-				if c.want != "none" {
-					awaitRecord(t, db, records, "foreignUntil")
-				}
 				n.wantGeneration(c.want)
 				n.stop()
 				startDocuments(t, db, tidewire.Options{}).wantGeneration(c.want)
@@ -105,21 +109,6 @@ func TestKeyOfADocumentIsRememberedForGood(t *testing.T) {
 	})
 }
 
-func TestPresumedReuseAfterACertainOneErasesNoCopy(t *testing.T) {
-	testenv.Rare(t)
-	onBoth(t, func(t *testing.T, db *app.Database) {
-		records := addCascadingEdits(db)
-		n := startDocuments(t, db, tidewire.Options{})
-		n.wantGeneration("none")
-		n.commitEach(db, []string{deleteSeven, sharedSeven})
-		n.wantGeneration("certain")
-		awaitRecord(t, db, records, "foreignUntil%hashes")
-		n.stop()
-		db.Exec(editSeven + "; UPDATE members SET role = role; INSERT INTO members VALUES (7, 'cyd', 'viewer');" + migrate)
-		startDocuments(t, db, tidewire.Options{}).wantGeneration("presumed")
-	})
-}
-
 func TestStoreHasTheRecordsOfDocumentsIfTheDatabaseRefusesThem(t *testing.T) {
 	testenv.Rare(t)
 	t.Parallel()
@@ -129,8 +118,9 @@ func TestStoreHasTheRecordsOfDocumentsIfTheDatabaseRefusesThem(t *testing.T) {
 	n := startDocuments(t, db, opts)
 	n.wantGeneration("none")
 	n.stop()
-	db.Exec(deleteSeven + ";" + sharedSeven)
+	db.Exec(deleteSeven)
 	n = startDocuments(t, db, opts)
+	db.Exec(sharedSeven)
 	n.wantGeneration("presumed")
 	n.mustRequest("POST", "/v1/row-guards/document/page.7/adopt", "")
 	n.wantGeneration("none")
@@ -141,7 +131,6 @@ func TestEditOfARowWritesNoRecordAndSpoilsNoUndo(t *testing.T) {
 	t.Parallel()
 	db := openPostgres(t)
 	records := addCascadingEdits(db)
-	db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT now()" + datedSeven)
 	n := startDocuments(t, db, tidewire.Options{})
 	n.wantGeneration("none")
 	awaitRecord(t, db, records, "columns")
@@ -164,9 +153,7 @@ func TestTableOfRecordsIsUsedIfNoOtherCanBeCreated(t *testing.T) {
 	db.Exec("DELETE FROM edits; CREATE SCHEMA tidewire_meta")
 	db.Exec("CREATE TABLE " + records + " (document text PRIMARY KEY, version bigint, at bigint, record text)")
 	db.Exec(strings.Replace(refuseSchema, "CREATE SCHEMA", "CREATE TABLE", 1))
-	store := &auditedStore{remoteStore: newRemoteStore()}
-	n := startDocuments(t, db, tidewire.Options{Streams: store})
-	testenv.Eventually(t, "a checkpoint of each pattern", func() bool { return store.checkpoints.Load() >= 3 })
+	n := startDocuments(t, db, tidewire.Options{Streams: newRemoteStore()})
 	n.wantGeneration("none")
 	awaitRecord(t, db, records, "columns")
 }

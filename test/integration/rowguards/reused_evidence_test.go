@@ -17,10 +17,10 @@ func TestEveryMemberOfALargeRowIsCompared(t *testing.T) {
 		t.Run(user, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *app.Database) {
 				db.Exec(addCrowd)
-				opts := leaveSecrets(t, db, isMember)
-				db.Exec(deleteSeven + ";" + equalSeven + ";" + addCrowd + ";" + addAnn)
-				db.Exec("INSERT INTO members (project_id, user_id) VALUES (7, '" + user + "');" + migrate)
-				startRetaining(t, db, isMember, opts).wantBoth(user, want)
+				n := startRetaining(t, db, isMember, leaveSecrets(t, db, isMember))
+				n.commitEach(db, []string{deleteSeven})
+				db.Exec(equalSeven + ";" + addCrowd + ";" + addAnn + ", (7, '" + user + "', 'viewer')")
+				n.wantBoth(user, want)
 			})
 		})
 	}
@@ -50,17 +50,17 @@ func TestOnlyARealTimeOfCreationIdentifiesARow(t *testing.T) {
 		"a constant default": {func(db *app.Database) {
 			db.Exec("ALTER TABLE projects ADD created_at timestamp DEFAULT '2020-01-01 10:11:12'; UPDATE projects SET created_at = CURRENT_TIMESTAMP WHERE id = 8")
 		}, "'2020-01-01 10:11:12'", "deleted row"},
-		"a constant in the application": {func(db *app.Database) { addCreationTime(db, "'2020-01-01 10:11:12'") }, "'2020-01-01 10:11:12'", "deleted row"},
-		"an equal row of another time":  {func(db *app.Database) { addCreationTime(db, "'2021-02-03 04:05:06'") }, "'2019-02-03 04:05:06'", "deleted row"},
-		"an equal row a moment later":   {func(db *app.Database) { addCreationTime(db, "'2021-02-03 04:05:06.1'") }, "'2021-02-03 04:05:06.4'", "deleted row"},
-		"the same time":                 {func(db *app.Database) { addCreationTime(db, "'2021-02-03 04:05:06'") }, "'2021-02-03 04:05:06'", "secret"},
+		"an equal row of another time": {func(db *app.Database) { addCreationTime(db, "'2021-02-03 04:05:06'") }, "'2019-02-03 04:05:06'", "deleted row"},
+		"an equal row a moment later":  {func(db *app.Database) { addCreationTime(db, "'2021-02-03 04:05:06.1'") }, "'2021-02-03 04:05:06.4'", "deleted row"},
+		"the same time":                {func(db *app.Database) { addCreationTime(db, "'2021-02-03 04:05:06'") }, "'2021-02-03 04:05:06'", "secret"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *app.Database) {
 				c.prepare(db)
 				opts := leaveSecrets(t, db, isMember)
-				db.Exec(deleteSeven + "; INSERT INTO projects VALUES (7, 'seven', 'acme', " + c.created + ");" + addEve + ";" + migrate)
-				startRetaining(t, db, isMember, opts).wantBoth("eve/other", c.want)
+				n := startRetaining(t, db, isMember, opts)
+				n.commitEach(db, []string{deleteSeven, "INSERT INTO projects VALUES (7, 'seven', 'acme', " + c.created + ")", addEve})
+				n.wantBoth("eve/other", c.want)
 			})
 		})
 	}
@@ -85,7 +85,20 @@ func TestUpsertJustAfterAStartMayMoveTheRow(t *testing.T) {
 	t.Parallel()
 	db := openPostgres(t)
 	addCreationTime(db, "'2021-02-03 04:05:06'")
-	n := storeWithSecret(t, db, inOrg).start(t, db, inOrg)
+	n := startRetaining(t, db, inOrg, leaveSecrets(t, db, inOrg))
 	db.Exec("UPDATE projects SET org = 'other', created_at = now() AT TIME ZONE 'UTC' + interval '2 ms' WHERE id = 7")
 	n.wantRead("eve/other", objectPath, "secret")
+}
+
+const importTime = "'2021-02-03 04:05:06.789'"
+
+func TestRoundedTimeIdentifiesNoRowOfToday(t *testing.T) {
+	testenv.Rare(t)
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		addCreationTime(db, "CURRENT_DATE")
+		opts := leaveSecrets(t, db, inOrg)
+		n := startRetaining(t, db, inOrg, opts)
+		db.Exec(deleteSeven + "; INSERT INTO projects VALUES (7, 'mine', 'other', CURRENT_DATE)")
+		n.wantBoth("eve/other", "deleted row")
+	})
 }

@@ -45,5 +45,5 @@ func TestReplacementIsJudgedAlthoughItsTransactionIsLost(t *testing.T) {
 		_, text := n.request("GET", objectPath, "eve", "")
 		return !strings.Contains(text, "retry")
 	})
-	n.wantRead("eve", objectPath, "may belong to a deleted row")
+	n.wantRead("eve", objectPath, "deleted row")
 }

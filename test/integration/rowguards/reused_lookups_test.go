@@ -40,31 +40,17 @@ func (s watchedSnapshot) Select(ctx context.Context, q feed.Select) ([]row.Row, 
 }
 
 func TestRowsOfABulkUpdateShareTheirLookups(t *testing.T) {
-	testenv.Rare(t)
 	t.Parallel()
-	const rows, update = 1000, "UPDATE projects SET name = 'edited'"
-	for _, when := range []string{"in an outage", "while a node runs"} {
-		t.Run(when, func(t *testing.T) {
-			t.Parallel()
-			db := openPostgres(t)
-			records := addCascadingEdits(db)
-			db.Exec(insertProjects(rows))
-			n := startDocuments(t, db, tidewire.Options{})
-			awaitRecord(t, db, records, "members")
-			awaitRowIn(t, db, "tidewire_meta.tidewire_checkpoints OFFSET 1") // One is of the backfill.
-			n.stop()
-			if when == "in an outage" {
-				db.Exec(update)
-			}
-			counted := &countedLookups{stallable: stallable{Database: db.Open(app.OpenOptions{})}}
-			startWith(t, counted, tidewire.Options{}, declarePages(t, false)).wantGeneration("none")
-			if when == "while a node runs" {
-				db.Exec(update)
-			}
-			testenv.Eventually(t, "the lookups", func() bool { return counted.keys.Load() >= rows })
-			if statements := counted.statements.Load(); statements > rows/10 {
-				t.Errorf("%d rows have taken %d statements", rows, statements)
-			}
-		})
+	const rows = 1000
+	db := openPostgres(t)
+	records := addCascadingEdits(db)
+	db.Exec(insertProjects(rows))
+	counted := &countedLookups{stallable: stallable{Database: db.Open(app.OpenOptions{})}}
+	startWith(t, counted, tidewire.Options{}, declarePages(t, false)).wantGeneration("none")
+	awaitRecord(t, db, records, "members")
+	db.Exec("UPDATE projects SET name = 'edited'")
+	testenv.Eventually(t, "the lookups", func() bool { return counted.keys.Load() >= rows })
+	if statements := counted.statements.Load(); statements > rows/10 {
+		t.Errorf("%d rows have taken %d statements", rows, statements)
 	}
 }

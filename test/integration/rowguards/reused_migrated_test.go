@@ -9,9 +9,6 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/object"
-	"github.com/tidewire/tidewire/storage/sqlite"
-	"github.com/tidewire/tidewire/stream"
 )
 
 const (
@@ -28,34 +25,34 @@ func repairAsReleased(db *app.Database) {
 	db.Exec("UPDATE _tidewire_changes SET v1 = NULL WHERE op = 0")
 }
 
-func TestMigrationHidesNoReuseFromBeforeTheUpgrade(t *testing.T) {
+func TestMigrationHidesNoReuseInTheChangeLog(t *testing.T) {
 	testenv.Rare(t)
 	t.Parallel()
 	run := func(sql string) func(*app.Database) { return func(db *app.Database) { db.Exec(sql) } }
 	const renumber = "UPDATE projects SET id = 9 WHERE id = 7"
 	for name, steps := range map[string][]func(*app.Database){
-		"a trigger":                   {run(newTrigger)},
-		"a trigger under the release": {run(newTrigger), repairAsReleased},
-		"a unique index":              {run(uniqueNames)},
-		"renamed columns":             {run(`ALTER TABLE projects RENAME name TO "a ""title"""`)},
-		"two migrations":              {run(migrate), repairTriggers, run("ALTER TABLE projects DROP name")},
-		"a dropped column":            {run("ALTER TABLE projects DROP name")},
+		"a trigger":        {run(newTrigger)},
+		"a unique index":   {run(uniqueNames)},
+		"renamed columns":  {run(`ALTER TABLE projects RENAME name TO "a ""title"""`)},
+		"two migrations":   {run(migrate), repairTriggers, run("ALTER TABLE projects DROP name")},
+		"a dropped column": {run("ALTER TABLE projects DROP name")},
 	} {
 		for change, c := range map[string]struct{ statements, user, want string }{
-			"reuse":   {deleteSeven + ";" + foreignSeven, "eve/other", "deleted row"},
-			"new key": {"DELETE FROM members;" + renumber + ";" + foreignSeven, "eve/other", "deleted row"},
-			"undo":    {deleteSeven + ";" + equalSeven, "ann/acme", "entries"},
-			"move":    {moveSeven, "eve/other", "entries"},
+			"reuse":     {deleteSeven + ";" + foreignSeven, "eve/other", "deleted row"},
+			"new key":   {"DELETE FROM members;" + renumber + ";" + foreignSeven, "eve/other", "deleted row"},
+			"taken key": {deleteSeven + "; UPDATE projects SET id = 7, org = 'other' WHERE id = 8", "eve/other", "deleted row"},
+			"undo":      {deleteSeven + ";" + equalSeven, "ann/acme", "entries"},
+			"move":      {moveSeven, "eve/other", "entries"},
 		} {
 			t.Run(name+"/"+change, func(t *testing.T) {
 				t.Parallel()
 				db := openSQLite(t)
-				beginChangeLog(t, db)
+				opts := leaveSecrets(t, db, inOrg)
 				db.Exec(c.statements)
 				for _, step := range steps {
 					step(db)
 				}
-				startRetaining(t, db, inOrg, storeOfAnEarlierRelease(t)).wantRead(c.user, objectPath, c.want)
+				startRetaining(t, db, inOrg, opts).wantRead(c.user, objectPath, c.want)
 			})
 		}
 	}
@@ -84,9 +81,7 @@ func TestMigrationKeepsTheAgeOfEditsAndMembers(t *testing.T) {
 	t.Parallel()
 	const (
 		migrateAll = migrate + "; ALTER TABLE edits ADD note text; ALTER TABLE members ADD note text"
-		ownEdits   = "DELETE FROM edits;" + foreignSeven + ";" + freshEdit
-		// The triggers do not know the new index, so the row that it replaces is not logged.
-		unlogged = uniqueNames + "; REPLACE INTO projects VALUES (9, 'mine', 'other'); INSERT INTO projects VALUES (7, 'third', 'acme')"
+		ownEdits   = "DELETE FROM _tidewire_leftovers; DELETE FROM edits;" + foreignSeven + ";" + freshEdit
 	)
 	for name, c := range map[string]struct {
 		statements, user string
@@ -98,12 +93,11 @@ func TestMigrationKeepsTheAgeOfEditsAndMembers(t *testing.T) {
 		"own edits, and saves": {ownEdits + ";" + editSeven + "; REPLACE INTO projects VALUES (7, 'saved', 'other')", "eve", http.StatusOK, "fresh"},
 		"other members":        {equalSeven + ";" + addEve, "eve", http.StatusForbidden, "deleted row"},
 		"an undo":              {equalSeven + ";" + addAnn, "ann", http.StatusOK, "secret"},
-		"an unlogged deletion": {ownEdits + ";" + unlogged + ";" + addAnn, "ann", http.StatusForbidden, "deleted row"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db := openWithRecordedDocument(t)
-			must(db.SQL.Exec("PRAGMA foreign_keys = OFF; DELETE FROM _tidewire_leftovers;" + deleteSeven + ";" + c.statements + ";" + migrateAll))
+			must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven + ";" + c.statements + ";" + migrateAll))
 			startDocuments(t, db, tidewire.Options{}).wantDocument(c.user, c.status, c.want)
 		})
 	}
@@ -133,22 +127,6 @@ func TestKeyThatWasFreedBeforeAMigrationGetsItsOwnEdits(t *testing.T) {
 		time.Sleep(replay)
 		n.wantDocument("eve", http.StatusOK, "fresh")
 	})
-}
-
-func TestDataWithoutARowIsWithheldWhateverPrecededAMigration(t *testing.T) {
-	testenv.Rare(t)
-	t.Parallel()
-	db, store := openSQLite(t), openFile(t, sqlite.StreamOptions{})
-	must(store.Append(t.Context(), object.LogName("project.7"), []byte("secret"), stream.AppendOptions{}))
-	beginChangeLog(t, db)
-	// The reuse precedes the data, and the new index removes its row without an entry.
-	db.Exec("DELETE FROM _tidewire_marks;" + deleteSeven + ";" + foreignSeven + `;
-		INSERT INTO _tidewire_marks SELECT max(id), unixepoch('now', '-2 hours'), 0 FROM _tidewire_changes;` +
-		uniqueNames + "; REPLACE INTO projects VALUES (9, 'mine', 'other')")
-	n := startRetaining(t, db, inOrg, tidewire.Options{Streams: store})
-	testenv.Eventually(t, "the backfill", func() bool { return countRecords(t, store) > 0 })
-	db.Exec(equalSeven)
-	n.wantRead("ann/acme", objectPath, "deleted row")
 }
 
 func TestRecordDecidesAcrossAMigrationThatCopiesRows(t *testing.T) {

@@ -23,47 +23,30 @@ func (n *node) awaitFeed() {
 	testenv.Eventually(n.t, "the feed", func() bool { return !rowguard.LinkOf(n.Node).Guards.WithoutFeed() })
 }
 
-func TestReusedKeyOpensNothingWhileTheFeedIsDown(t *testing.T) {
+func TestOnlyASignOfAReuseKeepsDataWaitingWhileTheFeedIsDown(t *testing.T) {
 	testenv.Rare(t)
-	const reused, kept, reusedWithoutRecord, keptWithoutRecord, recent = 101, 102, 103, 104, 105
-	for name, creation := range map[string]string{"created_at": "CURRENT_TIMESTAMP", "due": "NULL"} {
-		t.Run(name, func(t *testing.T) {
-			onBoth(t, func(t *testing.T, db *app.Database) {
-				db.Exec("ALTER TABLE projects ADD " + name + " timestamptz DEFAULT '2020-01-01 00:00:00'")
-				db.Exec(insertProjects(4) + "; INSERT INTO members SELECT id, 'ann', 'viewer' FROM projects WHERE id > 100")
-				db.Exec("UPDATE projects SET " + name + " = '2020-01-01 10:11:12' WHERE id > 100")
-				store := storeWithOldObjects(t, 4)
-				n := startRetaining(t, db, isMember, tidewire.Options{Streams: store})
-				n.wantRead("ann", logOf(reused), "entries")
-				n.wantRead("ann", logOf(kept), "entries")
-				resume := n.loseFeed(db)
-				defer resume()
+	const reused, moved, movedWithoutRecord = 101, 102, 103
+	onBoth(t, func(t *testing.T, db *app.Database) {
+		db.Exec(insertProjects(3))
+		if db.Kind == app.Postgres { // SQLite has its log instead.
+			db.Exec("ALTER TABLE projects ADD created_at timestamptz DEFAULT now()")
+		}
+		n := startRetaining(t, db, inOrg, tidewire.Options{Streams: storeWithOldObjects(t, 3)})
+		n.wantRead("ann/acme", logOf(reused), "entries")
+		n.wantRead("ann/acme", logOf(moved), "entries")
+		resume := n.loseFeed(db)
+		defer resume()
 
-				db.Exec("INSERT INTO projects (id) VALUES (105); INSERT INTO members VALUES (105, 'ann', 'viewer')")
-				n.mustRequest("POST", logOf(recent), `{"text":"secret"}`)
-				n.wantRead("ann", logOf(recent), "secret")
-				all := []int{reused, reusedWithoutRecord, recent}
-				for _, id := range all {
-					db.Exec(fmt.Sprintf("DELETE FROM members WHERE project_id = %d; DELETE FROM projects WHERE id = %[1]d", id))
-					db.Exec(fmt.Sprintf("INSERT INTO projects VALUES (%d, 'mine', 'other', %s); INSERT INTO members VALUES (%[1]d, 'eve', 'viewer')", id, creation))
-					n.wantRead("eve", logOf(id), "GUARD_FAILED")
-				}
-				n.wantRead("ann", logOf(kept), "entries")
-				if name == "created_at" || db.Kind == app.SQLite {
-					db.Exec("UPDATE projects SET name = 'renamed'")
-					n.wantRead("ann", logOf(kept), "entries")
-					n.wantRead("ann", logOf(keptWithoutRecord), "entries")
-				}
+		db.Exec("DELETE FROM projects WHERE id = 101; UPDATE projects SET org = 'other'")
+		db.Exec("INSERT INTO projects VALUES (101, 'mine', 'other')")
+		n.wantRead("eve/other", logOf(reused), "GUARD_FAILED")
+		n.wantRead("eve/other", logOf(moved), "entries")
+		n.wantRead("eve/other", logOf(movedWithoutRecord), "entries")
 
-				resume()
-				n.awaitFeed()
-				for _, id := range all {
-					n.wantRead("eve", logOf(id), "deleted row")
-				}
-				n.wantRead("ann", logOf(keptWithoutRecord), "entries")
-			})
-		})
-	}
+		resume()
+		n.awaitFeed()
+		n.wantRead("eve/other", logOf(reused), "deleted row")
+	})
 }
 
 func TestDeletionOutlastsAFullStoreAndAllNodes(t *testing.T) {

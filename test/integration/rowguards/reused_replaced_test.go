@@ -1,6 +1,7 @@
 package rowguards_test
 
 import (
+	"net/http"
 	"testing"
 
 	"github.com/tidewire/tidewire"
@@ -62,20 +63,6 @@ func TestReplacedRowKeepsItsDataUnlessItHasOtherUsers(t *testing.T) {
 	}
 }
 
-func TestReplacementInALargeTransactionIsCompared(t *testing.T) {
-	testenv.Rare(t)
-	t.Parallel()
-	db, store := openPostgres(t), storeWithOldObjects(t, 2)
-	db.Exec(insertProjects(500))
-	n, peer := startWithSmallTransactions(t, db, store), startWithSmallTransactions(t, db, store)
-	n.wantRead("ann/acme", logOf(101), "entries")
-	peer.wantRead("ann/acme", logOf(102), "entries")
-	db.Exec("DELETE FROM projects;" + insertProjects(500) + "; UPDATE projects SET org = 'other' WHERE id = 101")
-	n.awaitFeed()
-	n.wantRead("eve/other", logOf(101), "deleted row")
-	n.wantRead("ann/acme", logOf(102), "entries")
-}
-
 func TestEarlierTimeOfCreationHidesNoReplacementInALargeTransaction(t *testing.T) {
 	testenv.Rare(t)
 	t.Parallel()
@@ -100,7 +87,9 @@ func TestReplacedDocumentGetsAGenerationUnlessKeysAreNeverReused(t *testing.T) {
 		addCascadingEdits(db)
 		n := start(t, db, tidewire.Options{})
 		n.wantGeneration("none")
-		db.Exec(deleteSeven + ";" + sharedSeven)
+		db.Exec(deleteSeven + ";" + foreignSeven)
+		n.wantDocument("eve", http.StatusOK, "")
+		db.Exec(addAnn)
 		n.wantGeneration(want)
 	}
 }

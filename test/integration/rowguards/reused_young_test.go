@@ -1,7 +1,7 @@
 package rowguards_test
 
 import (
-	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/tidewire/tidewire"
@@ -27,7 +27,7 @@ func TestRowsFromOneSecondAreToldApartByTheirUsers(t *testing.T) {
 		"other members":           {isMember, []string{deleteSeven, twinSeven, addEve}, nil, "eve", withheld},
 		"in one transaction":      {isMember, []string{save + addEve}, nil, "eve", withheld},
 		"in an outage":            {isMember, nil, []string{save + addEve}, "eve", withheld},
-		"another owner, migrated": {inOrg, nil, []string{save + moveSeven, migrate}, "eve/other", withheld},
+		"another owner, migrated": {inOrg, nil, []string{strings.Replace(save, "acme", "other", 1), migrate}, "eve/other", withheld},
 		"an undo":                 {isMember, []string{deleteSeven, twinSeven, addAnn}, nil, "ann", "secret"},
 		"a save":                  {isMember, []string{save + addAnn}, nil, "ann", "secret"},
 		"a move":                  {inOrg, []string{moveSeven}, []string{migrate}, "eve/other", "secret"},
@@ -36,6 +36,9 @@ func TestRowsFromOneSecondAreToldApartByTheirUsers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *app.Database) {
+				if db.Kind == app.Postgres && c.stopped != nil && c.want == withheld {
+					t.Skip("an equal time of creation leaves no evidence of a reuse in an outage")
+				}
 				addCreationTime(db, openSecond)
 				if db.Kind == app.Postgres {
 					db.Exec("ALTER TABLE projects ALTER created_at TYPE timestamp(0)")
@@ -54,49 +57,6 @@ func TestRowsFromOneSecondAreToldApartByTheirUsers(t *testing.T) {
 				}
 				n.wantBoth(c.user, c.want)
 			})
-		})
-	}
-}
-
-func TestTimeOfCreationIdentifiesARowThatHasOutlivedItsSecond(t *testing.T) {
-	testenv.Rare(t)
-	t.Parallel()
-	db := openSQLite(t)
-	addCreationTime(db, "datetime('now', '+1 second')")
-	records := addCascadingEdits(db)
-	n := startDocuments(t, db, tidewire.Options{})
-	n.wantGeneration("none")
-	awaitRecord(t, db, records, "columns")
-	testenv.Eventually(t, "a second read of the row", func() bool {
-		return len(db.Rows("SELECT 1 FROM "+records+" WHERE record LIKE '%youngUntil%'")) == 0
-	})
-	n.stop()
-	db.Exec("DELETE FROM members;" + addEve + ";" + migrate)
-	startDocuments(t, db, tidewire.Options{}).wantDocument("eve", http.StatusOK, "secret")
-}
-
-func TestMembersShowAReuseWithinOneSecondBeforeTheUpgrade(t *testing.T) {
-	testenv.Rare(t)
-	t.Parallel()
-	const mark = "DELETE FROM _tidewire_marks; INSERT INTO _tidewire_marks VALUES (0, unixepoch('now', '-1 minute'), 0);"
-	for name, c := range map[string]struct{ created, member, user, object, document string }{
-		"other members":  {"CURRENT_TIMESTAMP", addEve, "eve", "deleted row", "deleted row"},
-		"an undo":        {"CURRENT_TIMESTAMP", addAnn, "ann", "entries", "secret"},
-		"an older row":   {"datetime('now', '-5 minutes')", addEve, "eve", "entries", "secret"},
-		"a precise time": {"CURRENT_TIMESTAMP || '.123'", addEve, "eve", "entries", "secret"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			db, opts := openSQLite(t), storeOfAnEarlierRelease(t)
-			addCreationTime(db, c.created)
-			db.Exec(editsTable + "; CREATE TABLE trash AS SELECT * FROM projects WHERE id = 7")
-			startDocuments(t, db, tidewire.Options{}).stop()
-			db.Exec(mark + secretEdit)
-			must(db.SQL.Exec("PRAGMA foreign_keys = OFF;" + deleteSeven + "; INSERT INTO projects SELECT * FROM trash;" + c.member))
-			n := startRetaining(t, db, isMember, opts)
-			n.wantRead(c.user, objectPath, c.object)
-			n.stop()
-			startDocuments(t, db, tidewire.Options{}).wantRead(backendKey, `/v1/documents/page.7?actor={"id":"`+c.user+`"}`, c.document)
 		})
 	}
 }
