@@ -49,6 +49,9 @@ func appendKey(c *requests.Caller, key string) (string, error) {
 	if len(key) > stream.MaxKeyBytes {
 		return "", wire.Errorf(wire.CodeQueryInvalid, "Idempotency-Key has at most %d bytes", stream.MaxKeyBytes)
 	}
+	if !c.WithheldUntil.IsZero() { // A withheld entry must not make a new one a duplicate.
+		key += "\x00" + strconv.FormatInt(c.WithheldUntil.UnixMicro(), 10)
+	}
 	sum := sha256.Sum256([]byte(c.Client + "\x00" + key)) // no header has a zero byte
 	return "http/" + hex.EncodeToString(sum[:]), nil
 }
@@ -98,7 +101,12 @@ func (o *Objects) serveLog(w http.ResponseWriter, r *http.Request, id string, c 
 	}
 	defer free()
 	return o.Host.Do(r.Context(), id, func(ctx context.Context, e *object.Event) error {
-		page, err := e.Read(ctx, from, int(limit))
+		log, err := logAfter(ctx, e, c.WithheldUntil)
+		if err != nil {
+			return err
+		}
+		from = log.start(from)
+		page, err := log.read(ctx, from, int(limit))
 		if errors.Is(err, stream.ErrGap) {
 			err = wire.Errorf(wire.CodeHistoryGap, "the log does not continue seq %d: it has %d to %d", from.Offset, page.Head.First, page.Head.Offset)
 			o.Problems.WriteStatus(w, http.StatusGone, err, &rest.Position{Offset: page.Head.Offset, Epoch: page.Head.Epoch, First: page.Head.First})
@@ -141,7 +149,10 @@ func writePage(w http.ResponseWriter, page stream.Page, from stream.Position) er
 }
 
 // serveTrim is DELETE …/log.
-func (o *Objects) serveTrim(w http.ResponseWriter, r *http.Request, id string, _ *requests.Caller) error {
+func (o *Objects) serveTrim(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error {
+	if !c.WithheldUntil.IsZero() {
+		return errTrimsWithheld
+	}
 	q := r.URL.Query()
 	if q.Get("keep") == "" {
 		return wire.Errorf(wire.CodeQueryInvalid, "keep is missing: the number of entries to keep, or 0 to reset the log")
@@ -209,7 +220,12 @@ func (o *Objects) streamLog(w http.ResponseWriter, r *http.Request, id string, c
 		return err
 	}
 	defer e.End()
-	page, err := e.Read(e.Context(), from, 0) // before the status: afterwards there is no other
+	log, err := logAfter(e.Context(), e, c.WithheldUntil)
+	if err != nil {
+		return err
+	}
+	from = log.start(from)
+	page, err := log.read(e.Context(), from, 0) // before the status: afterwards there is no other
 	if err != nil && !errors.Is(err, stream.ErrGap) {
 		return err
 	}
@@ -224,7 +240,7 @@ func (o *Objects) streamLog(w http.ResponseWriter, r *http.Request, id string, c
 	defer e.End() // which ends the following
 	following.Go(func() {
 		defer close(ahead.entries)
-		if err := o.follow(e, from, ahead, waiter); err != nil && e.Context().Err() == nil {
+		if err := o.follow(log, from, ahead, waiter); err != nil && e.Context().Err() == nil {
 			o.Logger.Error("tailing an object log failed", "object", id, "error", err)
 		}
 	})
@@ -265,7 +281,8 @@ func (a readAhead) taken(f followed) {
 }
 
 // follow puts what follows a position into ahead until the event ends or the log fails.
-func (o *Objects) follow(e *object.Event, from stream.Position, ahead readAhead, waiter *requests.Waiter) error {
+func (o *Objects) follow(log visibleLog, from stream.Position, ahead readAhead, waiter *requests.Waiter) error {
+	e := log.event
 	put := func(f followed) error {
 		f.tickets = waiter.Tickets()
 		return ahead.put(e.Context(), f)
@@ -284,7 +301,7 @@ func (o *Objects) follow(e *object.Event, from stream.Position, ahead readAhead,
 		if !errors.Is(failed, stream.ErrGap) {
 			return failed
 		}
-		page, err := e.Read(e.Context(), from, 0)
+		page, err := log.read(e.Context(), from, 0)
 		if err != nil && !errors.Is(err, stream.ErrGap) {
 			return err
 		}

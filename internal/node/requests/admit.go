@@ -44,6 +44,9 @@ type Caller struct {
 	Actor string
 	// Client is who the caller counts as: its API key, or its [clients.Share].
 	Client string
+	// WithheldUntil is set if the entries of the subject's log up to that time belong to a deleted
+	// row, and must not reach the caller.
+	WithheldUntil time.Time
 
 	subject Subject
 	grant   *access.Grant  // that of a backend only says whether its key is revoked
@@ -143,9 +146,11 @@ func (rs *Requests) authorize(ctx context.Context, c *Caller, action access.Acti
 		}
 	}
 	c.row, err = s.Guards.Allow(ctx, rowguard.Request{Rule: s.Row, Name: s.Name, Actor: c.grant.Actor, Action: action, Client: c.Client})
-	if err == nil && s.Retained {
-		_, err = c.row.CheckRetained(ctx, s.Name)
+	if err != nil || !s.Retained {
+		return err
 	}
+	generation, err := c.row.CheckRetained(ctx, s.Name)
+	c.WithheldUntil = generation.WithheldUntil
 	return err
 }
 
