@@ -39,6 +39,15 @@ func postgresDeployment(t *testing.T, dir, url string) deployment {
 
 // recordDeployment leaves in dir what the released binary has stored after write.
 func recordDeployment(t *testing.T, dir, engine string, write func(p *player)) {
+	recordRuns(t, dir, engine, func(d deployment) {
+		p := d.serve()
+		write(p)
+		p.server.stop()
+	})
+}
+
+// recordRuns is [recordDeployment] for a function that starts and stops the binary itself.
+func recordRuns(t *testing.T, dir, engine string, run func(deployment)) {
 	if *binaryFlag == "" {
 		t.Fatal("recording needs the binary of the release: pass -binary")
 	}
@@ -47,9 +56,7 @@ func recordDeployment(t *testing.T, dir, engine string, write func(p *player)) {
 		d = postgresDeployment(t, dir, testenv.Postgres(t))
 	}
 	d.exec(rowFormats.read(t, "schema.sql") + rowFormats.read(t, "schema."+engine+".sql"))
-	p := d.serve()
-	write(p)
-	p.server.stop()
+	run(d)
 	if engine == "postgres" {
 		dumpPostgres(t, d.database, dir)
 	}
