@@ -153,13 +153,16 @@ func (o *Objects) about(action access.Action, handle handler) http.HandlerFunc {
 			}
 		}
 		subject := o.subjectOf(id)
-		subject.Retained = strings.HasSuffix(r.URL.Path, "/log")
+		isLog := strings.HasSuffix(r.URL.Path, "/log")
+		if isLog {
+			subject.Ledger = requests.LinksOf(o).Rows.Ledger
+		}
 		c, err := o.requests.Admit(r, subject, action)
 		if err == nil {
 			defer c.End()
 		}
 		done := false
-		if err == nil && !subject.Retained { // logs are on all nodes
+		if err == nil && !isLog { // logs are on all nodes
 			done, err = o.elsewhere(w, r, id, passedOn)
 		}
 		if err == nil && !done {

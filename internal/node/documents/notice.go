@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
-	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/node/keyreuse"
 )
 
 // notice says what the protocol of Hocuspocus cannot. It travels as the JSON of a stateless
@@ -26,7 +26,7 @@ type notice struct {
 	Presumed bool `json:"presumed,omitempty"`
 	// Marks and Vector, the document's state vector, may be set for noticeOpened. They show a
 	// device the reuses that Generation has missed.
-	Marks  rowguard.Marks `json:"marks,omitzero"`
+	Marks  keyreuse.Marks `json:"marks,omitzero"`
 	Vector []byte         `json:"vector,omitempty"`
 	// MinEditorVersion is set for noticeOpened, and for the noticeClosed of an older editor.
 	MinEditorVersion int `json:"minEditorVersion,omitempty"`
@@ -53,7 +53,7 @@ func (m *member) openedNotice() notice {
 	}
 	m.doc.mu.Lock()
 	defer m.doc.mu.Unlock()
-	if (m.marks != rowguard.Marks{} || n.Presumed) && m.doc.state != nil {
+	if (m.marks != keyreuse.Marks{} || n.Presumed) && m.doc.state != nil {
 		n.Vector = m.doc.state.EncodeVector()
 	}
 	return n

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
-	"github.com/tidewire/tidewire/internal/db/owntable"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/node/keyreuse/owntable"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"

@@ -35,6 +35,7 @@ import (
 	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/failing"
+	"github.com/tidewire/tidewire/internal/node/keyreuse"
 	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
@@ -91,7 +92,7 @@ type Streams struct {
 	Config
 	// Requests and Rows.Guards are set by the node before the first request.
 	Requests *requests.Requests
-	Rows     rowguard.Link
+	Rows     keyreuse.Link
 
 	rules *access.Rules[*declared]
 	log   *ratelog.Logger
@@ -129,7 +130,7 @@ type Stats struct {
 func New(c Config) *Streams {
 	s := &Streams{Config: c, rules: access.NewRules[*declared]("stream", c.Logger), log: ratelog.New(c.Logger)}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule { return s.find(name).subject.Row }
-	s.Rows.Keeper = &rowguard.Keeper{Find: s.findRetained, Store: c.Store, Prefix: logs.StreamPrefix}
+	s.Rows.Keeper = &keyreuse.Keeper{Find: s.findRetained, Store: c.Store, Prefix: logs.StreamPrefix}
 	s.declarations, s.replaced = context.WithCancel(context.Background())
 	s.largeBodies = semaphore.NewWeighted(largeBodyBytes)
 	s.feeds.byName = map[string]*feed{}
@@ -217,7 +218,7 @@ type target struct {
 
 func (s *Streams) find(name string) target {
 	s.mu.Lock()
-	t := target{streams: s, subject: requests.Subject{Kind: &streamKind, Name: name, Guards: s.Rows.Guards, Retained: true}, inForce: s.declarations}
+	t := target{streams: s, subject: requests.Subject{Kind: &streamKind, Name: name, Guards: s.Rows.Guards, Ledger: s.Rows.Ledger}, inForce: s.declarations}
 	s.mu.Unlock()
 	if d, params, ok := s.rules.Match(name); ok {
 		t.declared = d
@@ -226,18 +227,18 @@ func (s *Streams) find(name string) target {
 	return t
 }
 
-// findRetained is the Find of the [rowguard.Keeper] of streams.
-func (s *Streams) findRetained(ctx context.Context, at rowguard.Place) (rowguard.Retained, error) {
+// findRetained is the Find of the [keyreuse.Keeper] of streams.
+func (s *Streams) findRetained(ctx context.Context, at keyreuse.Place) (keyreuse.Retained, error) {
 	t := s.find(at.Name)
 	if t.declared == nil {
-		return rowguard.Retained{}, nil
+		return keyreuse.Retained{}, nil
 	}
 	end, err := t.load(ctx)
 	if err != nil || !end.exists() {
-		return rowguard.Retained{}, err
+		return keyreuse.Retained{}, err
 	}
 	since, err := t.createdInStore(ctx, end)
-	return rowguard.Retained{Exists: true, Since: since}, err
+	return keyreuse.Retained{Exists: true, Since: since}, err
 }
 
 // logName cannot be that of a channel's or an object's log.

@@ -133,7 +133,7 @@ func (sub *subscription) admit(ctx context.Context) error {
 	if err := hold.Sync(ctx); err != nil {
 		return err
 	}
-	if _, err := hold.CheckRetained(ctx, sub.name); err != nil {
+	if _, err := sub.streams.Rows.Ledger.CheckRetained(ctx, hold, sub.name); err != nil {
 		return err
 	}
 	sub.mu.Lock()

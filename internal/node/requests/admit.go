@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/keyreuse"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
@@ -32,8 +33,8 @@ type Subject struct {
 	// Row is nil without a row guard. Guards follow it, and are nil without a database.
 	Row    *rowguard.Rule
 	Guards *rowguard.Guards
-	// Retained means that the request is about stored data, which can outlive the row.
-	Retained bool
+	// Ledger is set if the request is about stored data, which can outlive the row.
+	Ledger *keyreuse.Ledger
 }
 
 // Caller is who makes a request: a backend, or a client whom the guards allow its action. It does
@@ -146,10 +147,10 @@ func (rs *Requests) authorize(ctx context.Context, c *Caller, action access.Acti
 		}
 	}
 	c.row, err = s.Guards.Allow(ctx, rowguard.Request{Rule: s.Row, Name: s.Name, Actor: c.grant.Actor, Action: action, Client: c.Client})
-	if err != nil || !s.Retained {
+	if err != nil || s.Ledger == nil {
 		return err
 	}
-	generation, err := c.row.CheckRetained(ctx, s.Name)
+	generation, err := s.Ledger.CheckRetained(ctx, c.row, s.Name)
 	c.WithheldUntil = generation.WithheldUntil
 	return err
 }

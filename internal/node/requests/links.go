@@ -2,12 +2,12 @@ package requests
 
 import (
 	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/node/keyreuse"
 )
 
 // Links is what a node's objects share with the rest of the node.
 type Links struct {
-	Rows rowguard.Link
+	Rows keyreuse.Link
 	// Requests are made by the objects. The node's durable streams use them too.
 	Requests *Requests
 }

@@ -94,7 +94,7 @@ func (g *Guards) Open(ctx context.Context, r Request) (*Hold, error) {
 	}
 	h := &Hold{guards: g, key: r.Rule.keyOf(r.Name), action: r.Action, client: r.Client, actor: r.Actor}
 	if g.overdue() {
-		return nil, g.told(r.Rule, errSilent)
+		return nil, g.ClientError(r.Rule, errSilent)
 	}
 	leave, err := g.enter()
 	if err != nil {
@@ -103,7 +103,7 @@ func (g *Guards) Open(ctx context.Context, r Request) (*Hold, error) {
 	defer leave()
 	check, err := h.acquire(ctx, r.Actor)
 	if err != nil {
-		return nil, g.told(r.Rule, err)
+		return nil, g.ClientError(r.Rule, err)
 	}
 	h.swap(check, r.Actor)
 	h.openedVisible = h.Answer() == nil
@@ -148,6 +148,22 @@ func (h *Hold) acquire(ctx context.Context, actor access.Actor) (rowcheck.Check,
 	defer cancel()
 	return h.guards.opts.Engine.Acquire(ctx, h.client, h.key.rule.checkOf(h.action), &h.key, attributes(actor))
 }
+
+// Rule returns the rule of the hold's request.
+func (h *Hold) Rule() *Rule { return h.key.rule }
+
+// Key returns the key of the hold's row.
+func (h *Hold) Key() rowcheck.Key { return &h.key }
+
+// Attributes returns the hold's present actor as rules see it.
+func (h *Hold) Attributes() json.RawMessage {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return attributes(h.actor)
+}
+
+// OpenedVisible reports whether the answer was yes before the first barrier.
+func (h *Hold) OpenedVisible() bool { return h.openedVisible }
 
 // Watch sets who is told about later changes. The caller then looks at [Hold.Answer].
 func (h *Hold) Watch(w Watcher) {
@@ -231,7 +247,7 @@ func (h *Hold) After(ctx context.Context, ticket barrier.Ticket) error {
 	defer cancel()
 	answer := h.Ask().Wait(ctx)
 	if Undecided(answer) {
-		return g.told(h.key.rule, ctx.Err())
+		return g.ClientError(h.key.rule, ctx.Err())
 	}
 	return answer
 }
@@ -257,7 +273,7 @@ func (h *Hold) knownAfter(ticket barrier.Ticket) (known bool, answer error) {
 func (h *Hold) awaitRound(ctx context.Context, ticket barrier.Ticket) error {
 	g := h.guards
 	if g.overdue() {
-		return g.told(h.key.rule, errSilent)
+		return g.ClientError(h.key.rule, errSilent)
 	}
 	leave, err := g.enter()
 	if err != nil {
@@ -267,7 +283,7 @@ func (h *Hold) awaitRound(ctx context.Context, ticket barrier.Ticket) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, errSilent)
 	defer cancel()
 	if g.Wait(ctx, ticket) != nil {
-		return g.told(h.key.rule, context.Cause(ctx))
+		return g.ClientError(h.key.rule, context.Cause(ctx))
 	}
 	return nil
 }
@@ -362,7 +378,7 @@ func (h *Hold) fail(cause error) {
 	}
 	failure := cause
 	if _, told := errors.AsType[*wire.Error](cause); !told {
-		failure = h.guards.told(h.key.rule, cause)
+		failure = h.guards.ClientError(h.key.rule, cause)
 	}
 	h.end(failure)
 	h.notify()
@@ -405,7 +421,7 @@ func (g *Guards) Explain(ctx context.Context, r Request) (json.RawMessage, error
 	}
 	explanation, err := check.Explain(ctx, &h.key)
 	if err != nil {
-		return nil, g.told(r.Rule, err)
+		return nil, g.ClientError(r.Rule, err)
 	}
 	return explanation, nil
 }

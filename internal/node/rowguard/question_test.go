@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -57,6 +58,7 @@ func (e *fakeEngine) Wait(ctx context.Context) error {
 func (e *fakeEngine) open(t *testing.T, verdict rowcheck.Verdict) *Hold {
 	e.verdict.Store(int32(verdict))
 	g := New(Options{Engine: e, Timeout: 10 * time.Second, Silence: testSilence, Waits: budget.NewWaits(10), Logger: slog.New(slog.DiscardHandler)})
+	g.Follower = idleFollower{}
 	go func() { _ = g.Run(t.Context()) }()
 	rule, err := NewRule("channel", "project.{id}", &access.RowGuard{Entity: "project"})
 	if err != nil {
@@ -153,3 +155,9 @@ func TestOneReadCoversAllEarlierTickets(t *testing.T) {
 		}
 	})
 }
+
+type idleFollower struct{}
+
+func (idleFollower) Follow([]*Rule)                         {}
+func (idleFollower) Prepare()                               {}
+func (idleFollower) Start(context.Context, *sync.WaitGroup) {}

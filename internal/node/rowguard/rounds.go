@@ -34,8 +34,8 @@ func (g *Guards) Wait(ctx context.Context, ticket barrier.Ticket) error {
 	return g.barrier.Wait(ctx, ticket)
 }
 
-// confirmedAt returns when the last round began that has passed.
-func (g *Guards) confirmedAt() time.Time { return g.started.Add(time.Duration(g.confirmed.Load())) }
+// ConfirmedAt returns when the last round began that has passed.
+func (g *Guards) ConfirmedAt() time.Time { return g.started.Add(time.Duration(g.confirmed.Load())) }
 
 // overdue reports whether a request would wait for a round in vain.
 func (g *Guards) overdue() bool { return g.probingFor() >= patience }

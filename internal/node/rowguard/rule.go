@@ -1,7 +1,6 @@
 package rowguard
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,17 +18,18 @@ import (
 // can move it. A nil *Rule stands for a pattern without one.
 type Rule struct {
 	access.RowGuard
-	subject      string // such as `channel "project.{id}"`
-	kind, text   string // the two parts of the subject
-	placeholders []string
-	// scope is the subject without the names of its placeholders. It identifies the pattern's data,
-	// also after a placeholder or the entity has been renamed.
-	scope string
-	// lifetime is how long the pattern's data lasts at most, or zero without a bound.
-	lifetime time.Duration
-	pattern  *access.Rules[struct{}] // has the one pattern
-	// isFormer means that the pattern is no longer declared, but may still have records.
-	isFormer bool
+	// Kind names what has the pattern, such as "channel".
+	Kind         string
+	Pattern      string
+	Placeholders []string
+	// Scope is the kind and the pattern without the names of its placeholders. It identifies the
+	// pattern's data, also after a placeholder or the entity has been renamed.
+	Scope string
+	// Lifetime is how long the pattern's data lasts at most, or zero without a bound.
+	Lifetime time.Duration
+
+	subject string                  // such as `channel "project.{id}"`
+	pattern *access.Rules[struct{}] // has the one pattern
 }
 
 // NewRule checks all that needs no database. what names the kind of thing that has the pattern. It
@@ -38,17 +38,17 @@ func NewRule(what, pattern string, guard *access.RowGuard) (*Rule, error) {
 	if guard == nil {
 		return nil, nil
 	}
-	r := &Rule{RowGuard: *guard, kind: what, text: pattern, subject: fmt.Sprintf("%s %q", what, pattern)}
+	r := &Rule{RowGuard: *guard, Kind: what, Pattern: pattern, subject: fmt.Sprintf("%s %q", what, pattern)}
 	r.Key = maps.Clone(guard.Key)
 	r.pattern = access.NewRules[struct{}](what, nil)
 	if err := r.pattern.Declare(pattern, struct{}{}); err != nil {
 		return nil, err
 	}
-	r.scope = what + " " + pattern
+	r.Scope = what + " " + pattern
 	for _, part := range strings.Split(pattern, "{")[1:] {
 		name, _, _ := strings.Cut(part, "}")
-		r.placeholders = append(r.placeholders, name)
-		r.scope = strings.Replace(r.scope, "{"+name+"}", "{}", 1)
+		r.Placeholders = append(r.Placeholders, name)
+		r.Scope = strings.Replace(r.Scope, "{"+name+"}", "{}", 1)
 	}
 	if r.Entity == "" {
 		return nil, r.invalid("entity is missing")
@@ -60,7 +60,7 @@ func NewRule(what, pattern string, guard *access.RowGuard) (*Rule, error) {
 		return nil, r.invalid("every is %v, but must be at least 1s", r.Every)
 	}
 	for _, column := range slices.Sorted(maps.Keys(r.Key)) {
-		if !slices.Contains(r.placeholders, r.Key[column]) {
+		if !slices.Contains(r.Placeholders, r.Key[column]) {
 			return nil, r.invalid("key maps the column %q to {%s}, which is not in the pattern", column, r.Key[column])
 		}
 	}
@@ -123,7 +123,7 @@ func (r *Rule) placeholderOf(column string) int {
 	if !mapped {
 		name = column
 	}
-	return slices.Index(r.placeholders, name)
+	return slices.Index(r.Placeholders, name)
 }
 
 // key implements [rowcheck.Key] for one name that matches the pattern.
@@ -134,11 +134,17 @@ type key struct {
 
 func (r *Rule) keyOf(name string) key {
 	_, params, _ := r.pattern.Match(name)
-	k := key{r, make([]string, len(r.placeholders))}
-	for i, placeholder := range r.placeholders {
+	k := key{r, make([]string, len(r.Placeholders))}
+	for i, placeholder := range r.Placeholders {
 		k.values[i] = params[placeholder]
 	}
 	return k
+}
+
+// Matches reports whether a name fits the pattern.
+func (r *Rule) Matches(name string) bool {
+	_, _, matches := r.pattern.Match(name)
+	return matches
 }
 
 // KeyOf returns the key of the row that a name stands for.
@@ -153,16 +159,4 @@ func (k *key) Column(name string) (string, bool) {
 		return "", false
 	}
 	return k.values[i], true
-}
-
-// nameOf returns the name for a key. It is empty unless the pattern has exactly one.
-func (r *Rule) nameOf(key columnKey) string {
-	name := r.text
-	for column, text := range key {
-		name = strings.ReplaceAll(name, "{"+cmp.Or(r.Key[column], column)+"}", text)
-	}
-	if !wire.ValidChannel(name) {
-		return ""
-	}
-	return name
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/internal/node/rowguard"
+	"github.com/tidewire/tidewire/internal/node/keyreuse"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/row"
@@ -199,7 +199,7 @@ func (a *application) whileStopped(statements ...string) {
 
 func (a *application) isWarnedOf() bool {
 	db := a.node.feed
-	return rowguard.MayMissReuse(must(db.Table(a.t.Context(), row.ParseName(db.Engine(), "projects"))))
+	return keyreuse.MayMissReuse(must(db.Table(a.t.Context(), row.ParseName(db.Engine(), "projects"))))
 }
 
 func textOfStep(step int) string { return fmt.Sprintf("text%02d", step) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/internal/node/keyreuse"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
@@ -198,5 +199,5 @@ func TestGenerationLastsAsLongAsItsRow(t *testing.T) {
 // sweep removes the records that a sweep would remove after some time.
 func (n *node) sweep(after time.Duration) {
 	n.t.Helper()
-	check(n.t, rowguard.LinkOf(n.Node).Guards.Sweep(n.t.Context(), time.Now().Add(after)))
+	check(n.t, rowguard.LinkOf(n.Node).Guards.Follower.(*keyreuse.Ledger).Sweep(n.t.Context(), time.Now().Add(after)))
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
-	"github.com/tidewire/tidewire/internal/db/rowscan"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/internal/finding"
@@ -183,7 +182,7 @@ func (x *examination) updatesTable(ctx context.Context, db feed.Database, subjec
 	}
 	indexed := false
 	for _, column := range t.Reference {
-		leads, err := holds(ctx, db, rowscan.LeadingIndexSQL[db.Engine()], table, column)
+		leads, err := holds(ctx, db, leadingIndexSQL[db.Engine()], table, column)
 		if err != nil {
 			return err
 		}
@@ -268,4 +267,11 @@ func (x *examination) exposedUpdates(cfg config.Config, subject declaration, upd
 	for _, q := range cfg.Queries {
 		warn("query", q.Name, q.From)
 	}
+}
+
+// leadingIndexSQL takes a table and a column, and finds an index of all rows that begins with it.
+var leadingIndexSQL = map[row.Engine]string{
+	row.PostgreSQL: `SELECT '' FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
+		WHERE indrelid = $1::regclass AND attname = $2 AND indisvalid AND indpred IS NULL`,
+	row.SQLite: `SELECT '' FROM pragma_index_list(?1) i, pragma_index_info(i.name) c WHERE c.seqno = 0 AND c.name = ?2 AND NOT i.partial`,
 }

@@ -1,0 +1,79 @@
+package keyreuse
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/backoff"
+)
+
+// Data that is older than its row guard has no records. Without one, an undo looks like a reuse,
+// and a missed reuse like an undo. So it gets them once for each pattern.
+
+// backfillRetry is the pause after a failure, since each attempt searches the store anew.
+const backfillRetry = time.Minute
+
+var errNoFeed = errors.New("the change feed is down")
+
+// runBackfills returns when ctx ends.
+func (l *Ledger) runBackfills(ctx context.Context) {
+	done := map[string]bool{}
+	for received(ctx, l.backfillDue) {
+		err := l.backfillAll(ctx, done)
+		if err == nil || ctx.Err() != nil {
+			continue
+		}
+		l.log.Warn("the rows of older data could not all be recorded", err.Error())
+		backoff.Sleep(ctx, backfillRetry)
+		notify(l.backfillDue)
+	}
+}
+
+func (l *Ledger) backfillAll(ctx context.Context, done map[string]bool) error {
+	l.mu.Lock()
+	hasBegun := l.position != ""
+	l.mu.Unlock()
+	if !hasBegun { // The feed's first reset makes it due again.
+		return nil
+	}
+	var errs []error
+	for _, rule := range l.allRules() {
+		keeper := l.opts.Keepers[rule.Kind]
+		if done[rule.Scope] || rule.isFormer || !keeper.isSwept() || keeper.isInMemory() {
+			continue
+		}
+		err := l.backfill(ctx, rule, keeper)
+		done[rule.Scope] = err == nil
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (l *Ledger) backfill(ctx context.Context, rule *followedRule, keeper *Keeper) error {
+	marker := logOfRule("backfilled", rule)
+	if stored, err := loadFrom(ctx, keeper.Store, marker); stored.Data != nil || err != nil {
+		return err
+	}
+	audience, err := l.audienceOf(ctx, rule.Entity)
+	if err != nil {
+		return err
+	}
+	record := func(ctx context.Context, id rowID) error { return l.backfillLog(ctx, id, keeper) }
+	if err := reviseFound(ctx, dataSearch{followedPattern{rule, audience}, keeper}.searchLogs, record); err != nil {
+		return err
+	}
+	l.opts.Logger.Info("the rows of older data are recorded", "kind", rule.Kind, "pattern", rule.Pattern)
+	return keepLast(ctx, keeper.Store, marker, []byte(rule.Scope))
+}
+
+func (l *Ledger) backfillLog(ctx context.Context, id rowID, keeper *Keeper) error {
+	if l.guards.WithoutFeed() {
+		return errNoFeed
+	}
+	if stored, err := loadFrom(ctx, keeper.Store, id.logName()); stored.Data != nil || err != nil {
+		return err
+	}
+	_, err := l.settle(ctx, id, backfilling)
+	return err
+}
