@@ -171,7 +171,7 @@ it('an edit that may no longer be saved is marked, until it is discarded in any 
   }
 })
 
-it.each(['saved', 'unsaved'])('the %s copy of a deleted row stays out of a new row with its key', async (copy) => {
+it.each(['saved', 'unsaved'])('the %s copy of a deleted row is set aside when its key returns', async (copy) => {
   const { device, id, tab, editOffline } = await begin()
   const witness = hocuspocus(server.url, `page.${id}`, { user: 'bob' })
   await expect.poll(() => witness.provider.synced).toBe(true)
@@ -181,10 +181,7 @@ it.each(['saved', 'unsaved'])('the %s copy of a deleted row stays out of a new r
   await expect.poll(() => witness.denials).not.toEqual([])
   database.sql(`INSERT INTO pages (id, edited_at) VALUES (${id}, '2030-01-01')`)
   device.goOnline()
-  if (copy === 'unsaved') {
-    await has(tab, { status: 'denied', unsaved: true, reason: expect.stringContaining('deleted row') })
-    await tab.evaluate(`yjs.discardDocument('page.${id}')`)
-  }
+  await hasAside(tab, copy === 'saved' ? 'one' : 'onetwo')
   await shows(tab, '')
   await append(tab, 'new')
   await has(tab, { status: 'saved' })
@@ -201,7 +198,7 @@ it.each([
   ['replaced in another team', (id: number) => replacing(id, 2, '2020-01-01'), 'new'],
   ['replaced in its team', (id: number) => replacing(id, 1, '2021-01-01'), 'new'],
   ['restored without its edits', (id: number) => replacing(id, 1, '2020-01-01'), 'onenew'],
-  ['moved', (id: number) => `UPDATE pages SET team = 2, created_at = '2021-01-01' WHERE id = ${id}`, 'onenew'],
+  ['moved', (id: number) => `UPDATE pages SET team = 2 WHERE id = ${id}`, 'onenew'],
 ])('open and closed copies know that a row was %s while no server ran', async (_, change, text) => {
   const { id, tab } = await begin()
   database.sql(`UPDATE pages SET created_at = '2020-01-01' WHERE id = ${id}`)
@@ -447,9 +444,20 @@ it('the edits of a copy that was never connected stay out of a new row with its 
   await tab.reload()
   database.sql(replacing(id, 2, '2021-01-01'))
   device.goOnline()
-  await expect.poll(() => tab.evaluate('window.state.status')).toMatch(/denied|saved/)
+  await hasAside(tab, 'secret')
+  await has(tab, { status: 'saved' })
   expect(table(id)).toBe('')
-  await has(tab, { status: 'denied', unsaved: true })
+})
+
+it('an open tab keeps the last copy through an undo with a new time of creation', async () => {
+  const { id, tab } = await begin()
+  database.sql(`DELETE FROM page_updates WHERE page_id = ${id}; DELETE FROM pages WHERE id = ${id}`)
+  await has(tab, { status: 'denied' })
+  database.sql(`INSERT INTO pages (id, created_at) VALUES (${id}, '2030-01-01 10:11:12')`)
+  await hasAside(tab, 'one')
+  await has(tab, { status: 'saved' })
+  await tab.reload()
+  await hasAside(tab, 'one')
 })
 
 it('an older editor gets no newer content, and its edits arrive after the reload', async () => {

@@ -39,7 +39,7 @@ it.each([
   ['a server without marks', {}, {}, 'this-row'],
   ['a restore after a reuse', { marks, generation: 1 }, { 1: 5, 2: 5 }, 'this-row'],
   ['a restore without edits after a reuse', { marks, generation: 1 }, {}, 'uncertain'],
-  ['a reuse on the same day', { ...moved, generation: 1, reusedMsAgo: 1 }, { 1: 5, 2: 5 }, 'deleted-row'],
+  ['a reuse on the same day', { ...moved, generation: 1, reusedMsAgo: 1 }, { 1: 5, 2: 5 }, 'uncertain'],
   ['a reuse from before the copy', { generation: 1, reusedMsAgo: 7_200_000 }, {}, 'uncertain'],
 ])('judges a copy by %s', (_, row, stored, origin) => {
   expect(originOf(copy, { type: 'opened', actor: 'ann', maxBytes: 1, vector: encode(stored), ...row }, false)).toBe(

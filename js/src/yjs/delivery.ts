@@ -104,9 +104,8 @@ export class Delivery implements Member {
     const device = this.#device
     this.#saver.maxBytes = maxBytes
     const origin = originOf(device.lineage, opened, device.mayBeUnsaved)
-    if (actor === this.#user && origin !== 'deleted-row') noteConfirmation(this.#copy)
+    if (actor === this.#user) noteConfirmation(this.#copy)
     if (actor !== this.#user) this.end('failed')
-    else if (origin === 'deleted-row') this.#denied()
     else if (origin === 'uncertain' || isSetAside(this.#copy)) this.end('answered')
     else if (this.#copy.editorVersion < minEditorVersion && device.isSuspect) this.end('answered')
     else device.setLineage(afterOpening(device.lineage, opened))

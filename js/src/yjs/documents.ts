@@ -252,10 +252,6 @@ export class Documents {
         if (!entry.store._busy()) this.#closeIfDone(entry)
       },
       doubtUser: connection._signIn,
-      obsolete: () => {
-        this.#discard([this.#copyOf(entry)])
-        this.#eraseSetAside(entry)
-      },
       uncertain: (content) => this.#putAside(entry, content),
       denied: () => this.#eraseSetAside(entry),
       confirmed: () => void this.#showWithheldSetAside(entry),

@@ -37,8 +37,6 @@ export interface SessionOptions {
   readonly changed: (state: DocumentState) => void
   /** The server takes the client's credential for that of another user. */
   readonly doubtUser: () => void
-  /** The content is that of a deleted row, and has no unsaved edits. */
-  readonly obsolete: () => void
   /** The content may be that of another row. The session has to end. */
   readonly uncertain: (content: Content) => void
   /** The server has denied the document. */
@@ -315,15 +313,12 @@ export class Session implements Member {
     }
     this.#send(wire.CLOSE)
     this.address = undefined
-    if (origin !== 'deleted-row')
-      this.#options.uncertain({
-        update: Y.encodeStateAsUpdate(this.#device?.content ?? this.#doc),
-        durable: !!this.#device?.durable,
-        unsaved: this.unsaved,
-      })
-    else if (this.unsaved)
-      this.#closed(wire.FORBIDDEN, 'this device has unsaved edits of a deleted row with the same key')
-    else this.#options.obsolete()
+    this.#device?.restoreErased() // After a deletion and an undo, this page may have the last copy.
+    this.#options.uncertain({
+      update: Y.encodeStateAsUpdate(this.#device?.content ?? this.#doc),
+      durable: !!this.#device?.durable,
+      unsaved: this.unsaved,
+    })
   }
 
   #closed(code: number, reason: string): void {
