@@ -134,7 +134,7 @@ func (d *Database) mend(ctx context.Context, name string, locked func(time.Durat
 			cut, err = c.mend()
 			if err == nil && undone && !cut {
 				cut = true
-				err = c.run(`INSERT INTO main._tidewire_changes (op, v0) VALUES (?, ?)`, opCut, sqlitelog.UndoneMigration)
+				err = c.run(`INSERT INTO main._tidewire_changes (op, v0) VALUES (?, ?)`, opCut, "the schema was altered and altered back")
 			}
 			if err == nil && name != "" {
 				err = c.followNew(name)

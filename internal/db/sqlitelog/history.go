@@ -41,8 +41,8 @@ const cutsSQL = `SELECT v1 FROM main._tidewire_changes
 	ORDER BY id DESC LIMIT ?5`
 
 // historyOf finds the layouts behind an entry. It goes back as long as they follow each other, and
-// have both the key and the needed columns.
-func historyOf(ctx context.Context, s feed.Snapshot, t *row.Table, after int64, needed ...string) (history, error) {
+// have the key.
+func historyOf(ctx context.Context, s feed.Snapshot, t *row.Table, after int64) (history, error) {
 	h := history{Table: t}
 	cuts, err := selectColumn(ctx, s, text, cutsSQL, after, int64(OpCut), t.Table+WasAltered, t.Table+HasNewTrigger, int64(maxLayouts))
 	if err != nil || len(cuts) == 0 {
@@ -52,11 +52,11 @@ func historyOf(ctx context.Context, s feed.Snapshot, t *row.Table, after int64, 
 	if err != nil {
 		return h, err
 	}
-	needed = slices.Concat(needed, namesOf(t, t.Key))
+	key := namesOf(t, t.Key)
 	for _, cut := range cuts {
 		var l Layout
 		isKnown := !cut[0].IsNull() && json.Unmarshal([]byte(cut[0].Text()), &l) == nil
-		if !isKnown || l.Next != next || slices.ContainsFunc(needed, l.lacks) {
+		if !isKnown || l.Next != next || slices.ContainsFunc(key, l.lacks) {
 			break
 		}
 		h.earlier = append(h.earlier, l)

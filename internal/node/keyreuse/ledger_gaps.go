@@ -129,7 +129,7 @@ func (l *Ledger) replayGap(ctx context.Context, rule *followedRule, g *gap) erro
 		return nil
 	}
 	return db.Read(ctx, func(s feed.Snapshot) error {
-		return sqlitelog.Reuses(ctx, s, table, audience.Columns, g.after, g.upTo, visit)
+		return sqlitelog.Reuses(ctx, s, table, g.after, g.upTo, visit)
 	})
 }
 

@@ -90,6 +90,9 @@ func (a *application) liveThroughEvents() {
 		if got := a.read(event.user, i); got != want {
 			a.t.Errorf("after %s, %s finds the earlier data in %q, want %q", event.name, event.user, got, want)
 		}
+		if want == all && strings.Contains(a.node.noticeFor(event.user), `"generation"`) {
+			a.t.Errorf("after %s, the copies of the document on devices are refused", event.name)
+		}
 		a.write(event.user, i+1)
 	}
 	if got, want := a.isWarnedOf(), a.db.Kind == app.Postgres && !a.isDated; got != want {

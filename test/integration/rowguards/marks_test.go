@@ -2,6 +2,7 @@ package rowguards_test
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -15,13 +16,15 @@ import (
 )
 
 // openedNotice opens page 7 as Ann, in the way of tidewire/yjs.
-func (n *node) openedNotice() string {
+func (n *node) openedNotice() string { return n.noticeFor("ann/acme") }
+
+func (n *node) noticeFor(token string) string {
 	ctx, cancel := context.WithTimeout(n.t.Context(), testenv.Patience)
 	defer cancel()
 	conn, _, err := websocket.Dial(ctx, n.url+"/v1/hocuspocus?notices", nil)
 	check(n.t, err)
 	defer func() { _ = conn.CloseNow() }()
-	check(n.t, conn.Write(ctx, websocket.MessageBinary, []byte("\x06page.7\x02\x00\x08ann/acme")))
+	check(n.t, conn.Write(ctx, websocket.MessageBinary, fmt.Appendf(nil, "\x06page.7\x02\x00%c%s", len(token), token)))
 	_, notice, err := conn.Read(ctx)
 	if err != nil || !strings.Contains(string(notice), `"opened"`) {
 		n.t.Fatalf("got %q (error %v), want the notice opened", notice, err)

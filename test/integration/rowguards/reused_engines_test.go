@@ -14,7 +14,6 @@ import (
 	"github.com/tidewire/tidewire/storage/nats"
 	"github.com/tidewire/tidewire/storage/postgres/pglog"
 	"github.com/tidewire/tidewire/storage/redis"
-	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -95,35 +94,6 @@ func BenchmarkRecords(b *testing.B) {
 			db.Exec(fmt.Sprintf("INSERT INTO projects (id) SELECT 100 + generate_series(1, %d)", rows))
 			testenv.Eventually(b, "the lookups", func() bool { return store.lookups.Load() >= rows })
 			b.ReportMetric(rows/time.Since(began).Seconds(), "rows/s")
-		})
-	}
-}
-
-// A backend appends to the objects of rows without a record, one after the other, and then again.
-// Run with -benchtime=1x.
-func BenchmarkFirstWrites(b *testing.B) {
-	const rows = 1000
-	for _, c := range []struct {
-		neverReused bool
-		created     string
-	}{{true, "now()"}, {false, "now()"}, {false, "clock_timestamp()"}} {
-		b.Run(fmt.Sprint("never_reused=", c.neverReused, ",", c.created), func(b *testing.B) {
-			db := openPostgres(b)
-			db.Exec(insertProjects(rows) + "; ALTER TABLE projects ADD created_at timestamptz DEFAULT " + c.created)
-			n := startWith(b, db.Open(app.OpenOptions{}), tidewire.Options{Streams: openFile(b, sqlite.StreamOptions{})}, func(n *tidewire.Node) {
-				guard := &tidewire.RowGuard{Entity: "project", NeverReused: c.neverReused}
-				check(b,
-					n.Entity(tidewire.Entity{Name: "project", From: "projects", Visible: isMember}),
-					n.Object("project.{id}", tidewire.ObjectOptions{Guard: tidewire.Authenticated, Row: guard}))
-			})
-			n.catchUp()
-			for _, unit := range []string{"ms/first", "ms/second"} {
-				began := time.Now()
-				for i := range rows {
-					n.mustRequest("POST", logOf(101+i), `{"text":"hello"}`)
-				}
-				b.ReportMetric(time.Since(began).Seconds()*1000/rows, unit)
-			}
 		})
 	}
 }

@@ -19,12 +19,6 @@ const (
 // repairTriggers opens the file, which repairs them without making records.
 func repairTriggers(db *app.Database) { db.Open(app.OpenOptions{}) }
 
-// repairAsReleased leaves cuts that do not say which columns a table had.
-func repairAsReleased(db *app.Database) {
-	repairTriggers(db)
-	db.Exec("UPDATE _tidewire_changes SET v1 = NULL WHERE op = 0")
-}
-
 func TestMigrationHidesNoReuseInTheChangeLog(t *testing.T) {
 	testenv.Rare(t)
 	t.Parallel()
@@ -58,21 +52,20 @@ func TestMigrationHidesNoReuseInTheChangeLog(t *testing.T) {
 	}
 }
 
-func TestMigrationInventsNoReuse(t *testing.T) {
+func TestMigrationThatAddsAColumnToTheRule(t *testing.T) {
 	testenv.Rare(t)
 	t.Parallel()
-	t.Run("a new column in the rule", func(t *testing.T) {
+	t.Run("invents no reuse", func(t *testing.T) {
 		db := openSQLite(t)
-		beginChangeLog(t, db)
+		opts := leaveSecrets(t, db, inOrg)
 		db.Exec(deleteSeven + ";" + equalSeven + "; ALTER TABLE projects ADD tenant text DEFAULT 'acme'")
-		startRetaining(t, db, "tenant = $actor.org", storeOfAnEarlierRelease(t)).wantRead("ann/acme", objectPath, "entries")
+		startRetaining(t, db, "tenant = $actor.org", opts).wantRead("ann/acme", objectPath, "entries")
 	})
-	t.Run("the entries of another table", func(t *testing.T) {
+	t.Run("hides no reuse", func(t *testing.T) {
 		db := openSQLite(t)
-		startRetaining(t, db, isMember, tidewire.Options{}).stop()
-		db.Exec("DELETE FROM members; INSERT INTO members VALUES (7, 'eve', 'owner'); ALTER TABLE members ADD note text;" + newTrigger)
-		repairAsReleased(db)
-		startRetaining(t, db, inOrg, storeOfAnEarlierRelease(t)).wantRead("ann/acme", objectPath, "entries")
+		opts := leaveSecrets(t, db, inOrg)
+		db.Exec(deleteSeven + ";" + foreignSeven + ";" + migrate)
+		startRetaining(t, db, inOrg+" AND color IS NULL", opts).wantBoth("eve/other", "deleted row")
 	})
 }
 

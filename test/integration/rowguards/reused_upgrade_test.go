@@ -12,12 +12,7 @@ import (
 	"github.com/tidewire/tidewire/stream"
 )
 
-// An earlier release leaves data without records. On SQLite, it also leaves the change log.
-
-// beginChangeLog runs a node that stores nothing, so that SQLite logs all later changes.
-func beginChangeLog(t *testing.T, db *app.Database) {
-	startRetaining(t, db, inOrg, tidewire.Options{}).stop()
-}
+// An earlier release leaves data without records.
 
 // storeOfAnEarlierRelease has the object of project 7, which was written an hour ago.
 func storeOfAnEarlierRelease(t *testing.T) tidewire.Options {
