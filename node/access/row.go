@@ -23,8 +23,8 @@ type RowGuard struct {
 	// feed lacks. The row is then reread at this interval, which is at least a second. With zero,
 	// such a guard admits nobody.
 	Every time.Duration
-	// NeverReused promises that the key of a deleted row never goes to another row. A row then
-	// keeps its objects, streams and documents if it gets other users during an outage. Without the
-	// promise, it keeps them only if it is provably the same row, as by its time of creation.
+	// NeverReused promises that the key of a deleted row never goes to another row. Members are
+	// then not compared after an undo, and a deletion and an insert in one PostgreSQL transaction
+	// count as an update.
 	NeverReused bool
 }
