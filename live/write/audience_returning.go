@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
-	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write/internal/lineage"
 )
 
 // returningSchema describes what the statements of a write return.

@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
-	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write/internal/lineage"
 )
 
 // signer is a database that describes statements outside a transaction.

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
-	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write/internal/lineage"
 )
 
 // returnedRow is what the server knows of a RETURNING row besides its JSON.

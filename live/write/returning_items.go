@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/db/lineage"
+	"github.com/tidewire/tidewire/live/write/internal/lineage"
 )
 
 // A list of a view's rows often has the values of a joined table without its key. If the user

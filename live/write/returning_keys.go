@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write/internal/lineage"
 )
 
 // Whether a user can query a returned column depends on its row. So where a statement leaves the

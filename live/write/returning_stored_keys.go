@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
-	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write/internal/lineage"
 )
 
 // Most SQLite columns can store values of any type. A cast may then give two rows one key, as it

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/db/lineage"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/live/write/internal/lineage"
 )
 
 var (
