@@ -29,7 +29,8 @@ func (e *Engine) runAudits(ctx context.Context) {
 	comparisons.Go(func() { sweep{e}.run(ctx) })
 	tick := time.NewTicker(e.opts.Audit)
 	defer tick.Stop()
-	for round := 1; ; round++ {
+	checked := ""
+	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -38,9 +39,9 @@ func (e *Engine) runAudits(ctx context.Context) {
 		for _, entries := range e.auditable() {
 			e.audit(entries)
 		}
-		e.checkForeignKeys()
-		if round%auditRounds == 0 {
-			e.checkStatements()
+		if version := e.declared.schema.Version(ctx, e.opts.Database, 0); version != checked {
+			checked = version
+			e.checkSilentMigrations()
 		}
 	}
 }
@@ -69,28 +70,15 @@ func (e *Engine) auditedEnough(began time.Time) bool {
 	return auditRestFactor*time.Since(began) > e.opts.Audit
 }
 
-// checkForeignKeys has the tables described again whose queries rely on foreign keys. The feed
-// does not report that one was added or dropped.
-func (e *Engine) checkForeignKeys() {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for tp := range e.declared.allLocked {
-		p := tp.plan.Load()
-		if p != nil && p.reliesOnForeignKeys() {
-			e.checkTable(p.table)
-		}
-	}
-}
-
-// checkStatements has all handwritten SQL analyzed again. A plan has a copy of each view that it
-// reads, and the feed does not report that a view or a function was replaced.
-func (e *Engine) checkStatements() {
+// checkSilentMigrations has the tables described again whose plans rely on what the feed does not
+// report: foreign keys, and the views and functions of handwritten SQL.
+func (e *Engine) checkSilentMigrations() {
 	e.mu.Lock()
 	tables := slices.Collect(maps.Values(e.tables))
 	e.mu.Unlock()
 	for _, t := range tables {
 		t.mu.Lock()
-		isDue := slices.ContainsFunc(slices.Collect(maps.Values(t.plans)), (*plan).hasStatements)
+		isDue := slices.ContainsFunc(slices.Collect(maps.Values(t.plans)), func(p *plan) bool { return p.hasStatements() || p.reliesOnForeignKeys() })
 		t.mu.Unlock()
 		if isDue {
 			e.checkTable(t)

@@ -54,6 +54,7 @@ func (d *declarations) catalog(ctx context.Context) query.Catalog {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := d.names
+	plans.Of(&c).Schema = &d.schema
 	c.Table = func(name row.Name) (*row.Table, error) { return d.db.Table(ctx, name) }
 	if db, ok := feed.As[sqlinfo.Analyzer](d.db); ok {
 		c.Analyze = func(sql string) (*sqlinfo.Select, error) { return db.AnalyzeSelect(ctx, sql) }

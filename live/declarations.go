@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/schemaversion"
 	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -16,6 +17,8 @@ import (
 // them against the database's catalog and policies, and knows no entry. Its methods may be used
 // concurrently.
 type declarations struct {
+	schema schemaversion.Cache
+
 	// Set by newDeclarations, then read-only.
 	db         feed.Database
 	log        *slog.Logger

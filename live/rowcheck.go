@@ -87,6 +87,7 @@ func (d *declarations) declareCheck(ctx context.Context, rule rowcheck.Rule, s s
 	}
 	def.Where = strings.Join(pins, " AND ")
 	def.From, def.EntityVisible = entity.From, entity.Visible
+	plans.Of(&def).Generated = true
 	tp := d.newTemplate(def, entity.Policy, entity.Name, s)
 	tp.generation = generation
 	tp.checkedKey = keyColumns

@@ -28,10 +28,10 @@ var (
 	NewRows = &Deadline{usual: time.Second}
 	// UnlockedRows bounds each batch of such questions outside the transaction.
 	UnlockedRows = &Deadline{usual: 3 * time.Second}
-	// Analysis bounds how long the rules of a write keep their copies of views and collations.
-	Analysis = &Deadline{usual: time.Hour}
-	// ForeignKeys bounds how long they rely on the foreign keys that they have read.
-	ForeignKeys = &Deadline{usual: time.Minute}
+	// Checks bounds how long the checks of responses, require and where may miss a migration.
+	Checks = &Deadline{usual: 10 * time.Second}
+	// WriteRules bounds how long the rules of a write may miss the migration of another table.
+	WriteRules = &Deadline{usual: time.Minute}
 	// Transfer bounds how long a frame is sent in parts although some of its rows may be revoked.
 	Transfer = &Deadline{usual: 10 * time.Minute}
 )

@@ -105,8 +105,8 @@ func (c *compiler) expand(label, text string, in *scope, not bool, pos int) *nod
 	if i := slices.Index(c.expanding, label); i >= 0 {
 		c.fail(pos, "cycle: %s -> %s; select from the table instead", strings.Join(c.expanding[i:], " -> "), label)
 	}
-	if len(c.expanding) == maxExpansions {
-		c.fail(pos, "more than %d levels of rules and entities", maxExpansions)
+	if len(c.expanding) == maxExpansions*c.scale() {
+		c.fail(pos, "more than %d levels of rules and entities", maxExpansions*c.scale())
 	}
 	outer := c.scope
 	c.scope, c.expanding = in, append(c.expanding, label)

@@ -175,6 +175,10 @@ type compiler struct {
 	negationsAroundRule int
 	// repeatedSources counts the tables that are there twice for a [denyList].
 	repeatedSources int
+	// generates means that the current text is the join of an include, or an order by one.
+	generates bool
+	// joinSources counts the tables of that join.
+	joinSources int
 	// negatedWithheld counts the reads of withheld relations that have been met within negations.
 	negatedWithheld int
 	// entityRules counts the rules of entities around the current text.
@@ -202,13 +206,19 @@ func (c *compiler) fail(pos int, format string, args ...any) {
 
 func (c *compiler) predicate(part, text string) (*node, error) {
 	c.part, c.scope = part, scopeOf(c.q.sources[0])
-	return c.condition(text, false)
+	c.generates = part == "by"
+	n, err := c.condition(text, false)
+	if c.generates { // The join comes first, and leaves the whole bounds to the declared conditions.
+		c.joinSources = c.countedSources() - 1
+		c.tests = 0
+	}
+	return n, err
 }
 
 func (c *compiler) condition(text string, not bool) (n *node, err error) {
-	e, err := parseWhere(c.part, text)
+	e, err := syntax.ParseScaled(text, c.scale())
 	if err != nil {
-		return nil, err
+		return nil, inPart(c.part, err)
 	}
 	defer catch(&err)
 	if isJoin := c.nested != nil && c.part == "by" && len(c.expanding) == 0; isJoin {

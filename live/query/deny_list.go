@@ -52,7 +52,7 @@ func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 	// The bounds of a condition are on what was declared, so only one of the tests counts.
 	c.tests = tests
 	c.repeatedSources += c.countedSources() - sources
-	if c.repeatedSources > maxRepeatedSources {
+	if c.repeatedSources > maxRepeatedSources*c.scale() {
 		c.fail(t.Pos, "set %s: deny lists are nested too deeply: give it unfiltered: true, or name its entities", t.Set)
 	}
 	hidden := c.testSet(t, not, &denyList{countsHidden: true})
@@ -62,7 +62,7 @@ func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
 	return conjunction([]*node{visible, hidden})
 }
 
-func (c *compiler) countedSources() int { return len(c.q.sources) - c.repeatedSources }
+func (c *compiler) countedSources() int { return len(c.q.sources) - c.repeatedSources - c.joinSources }
 
 // ruleInDenyList returns the condition by which the rows of an entity count in the statement.
 func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node {

@@ -125,7 +125,7 @@ func (q *Query) canonical(input, actor json.RawMessage) (Input, error) {
 	if len(input) > MaxInput && len(capacities) == 0 {
 		return Input{}, fmt.Errorf("larger than %d bytes", MaxInput)
 	}
-	given, err := object(input, MaxParams)
+	given, err := object(input, max(MaxParams, len(q.params)))
 	if err != nil {
 		return Input{}, err
 	}
@@ -417,8 +417,8 @@ func (c *compiler) param(o syntax.Operand, t row.Type, list bool) arg {
 		if !actor && (strings.ContainsRune(name, '.') || len(name) > 64) {
 			c.fail(o.Pos, "a parameter is called $name or $actor.name")
 		}
-		if len(params) == MaxParams {
-			c.fail(o.Pos, "more than %d parameters", MaxParams)
+		if len(params) == MaxParams*c.scale() {
+			c.fail(o.Pos, "more than %d parameters", MaxParams*c.scale())
 		}
 		i = len(params)
 		params = append(params, param{name: name, list: list, spec: Param{Optional: actor}})

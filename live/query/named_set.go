@@ -74,7 +74,7 @@ func (c *compiler) namedSet(name string, list *denyList) (_ *derived, typ row.Ty
 	switch {
 	case !known:
 		return nil, typ, errors.New("it is not declared")
-	case slices.Contains(c.expanding, "set "+name) || len(c.expanding) == maxExpansions:
+	case slices.Contains(c.expanding, "set "+name) || len(c.expanding) == maxExpansions*c.scale():
 		return nil, typ, fmt.Errorf("cycle through %s: give the set unfiltered: true, so that it reads whole tables", strings.Join(c.expanding, " -> "))
 	}
 	outer, expanding, sources := c.scope, c.expanding, len(c.q.sources)

@@ -318,8 +318,8 @@ func (s *statement) shadow(r *tableRead) (filter, shadow, stub []any) {
 }
 
 func (c *compiler) sourceOf(t *row.Table, columns []int) *source {
-	if c.countedSources() > maxSources {
-		c.fail(0, "more than %d tables, counting those in entities and sets", maxSources)
+	if c.countedSources() > maxSources*c.scale() {
+		c.fail(0, "more than %d tables, counting those in entities and sets", maxSources*c.scale())
 	}
 	src := c.q.addSource(t)
 	src.negated = c.negations > 0

@@ -31,8 +31,8 @@ type subquery struct {
 
 // subquery compiles a SELECT. The result is compiled only if it is wanted.
 func (c *compiler) subquery(s *syntax.Selection, wanted bool) (*subquery, syntax.Operand) {
-	if c.depth++; c.depth > maxSubqueries {
-		c.fail(s.Pos, "more than %d levels of subqueries", maxSubqueries)
+	if c.depth++; c.depth > maxSubqueries*c.scale() {
+		c.fail(s.Pos, "more than %d levels of subqueries", maxSubqueries*c.scale())
 	}
 	c.scope = &scope{outer: c.scope, args: c.scope.args}
 	earlier := c.withheldReads()
@@ -75,8 +75,8 @@ func (c *compiler) subquery(s *syntax.Selection, wanted bool) (*subquery, syntax
 // from adds a table to the scope, and returns the rule of its entity or its limit, or nil.
 func (c *compiler) from(item syntax.FromItem) *node {
 	name, pos := item.Name.Text, item.Name.Pos
-	if c.countedSources() > maxSources {
-		c.fail(pos, "more than %d tables in subqueries", maxSources)
+	if c.countedSources() > maxSources*c.scale() {
+		c.fail(pos, "more than %d tables in subqueries", maxSources*c.scale())
 	}
 	if slices.ContainsFunc(c.scope.aliases, func(a string) bool { return strings.EqualFold(a, item.Alias.Text) }) {
 		c.fail(pos, "%s is named twice: give it an alias", item.Alias)

@@ -11,8 +11,7 @@ import (
 )
 
 // prefetch describes the tables of some views together, once the first of their admissions has to
-// be compiled. They expire together, and each would otherwise read the catalog table by table. It
-// is for one goroutine.
+// be compiled. Each would otherwise read the catalog table by table. It is for one goroutine.
 type prefetch struct {
 	views     []*exposure.View
 	described context.Context // nil until it is needed
@@ -44,7 +43,7 @@ func prefetchedEarlier(ctx context.Context) context.Context {
 	return ctx
 }
 
-// tables returns those of the views, and all others that their admissions have read before.
+// tables returns those of the views.
 func (p *prefetch) tables(engine row.Engine) (names []row.Name) {
 	add := func(name row.Name) {
 		if name.Table != "" && !slices.Contains(names, name) {
@@ -58,11 +57,6 @@ func (p *prefetch) tables(engine row.Engine) (names []row.Name) {
 		for _, entity := range []string{v.Query.Definition.Entity, v.Entity} {
 			e, _ := v.Query.Entity(entity)
 			add(row.ParseName(engine, cmp.Or(e.From, v.Query.Definition.From)))
-		}
-		for _, d := range v.Compiled.Range {
-			for _, name := range d.(*decider).lastTables() {
-				add(name)
-			}
 		}
 	}
 	return names

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write/internal/lineage"
@@ -17,28 +17,21 @@ import (
 
 // returningSchema describes what the statements of a write return.
 type returningSchema struct {
-	at time.Time
+	// version is that of the database's schema, and views counts those that were declared.
+	version string
+	views   int
+	// searchedAt is when stored keys were searched, or zero. They change without a migration.
+	searchedAt time.Time
 	// statements has an entry for each of the write, or is nil if none returns rows.
 	statements []tracedStatement
 	tables     map[row.Name]*row.Table // those that have views
 	untraced   exposure.Untraced
 	// unsearched has the converted key columns of the SQLite tables that are too large to search.
 	unsearched map[row.Name][]keyConversion
-	// isClaimed means that a write has begun to renew the schema before it expires.
-	isClaimed atomic.Bool
 }
 
-// renewalLead is the time in which one write renews a schema while the others still use it.
-// Otherwise all concurrent writes would read the catalog when it expires.
-const renewalLead = time.Second
-
-// claimRenewal reports whether the caller has to describe the statements again.
-func (schema *returningSchema) claimRenewal(now time.Time) bool {
-	left := describedFor - now.Sub(schema.at)
-	if left <= 0 {
-		return true
-	}
-	return left <= renewalLead && schema.isClaimed.CompareAndSwap(false, true)
+func (schema *returningSchema) hasOldSearch() bool {
+	return !schema.searchedAt.IsZero() && time.Since(schema.searchedAt) >= timing.Checks.Duration()
 }
 
 // tracedStatement has no columns if clients get no rows of it.
@@ -56,15 +49,15 @@ type tracedColumn struct {
 
 func (a *audience) prepareReturning(ctx context.Context) (err error) {
 	described := a.w.returning.Load()
-	mustDescribe := true
-	if described != nil {
-		mustDescribe = described.claimRenewal(time.Now())
-	}
-	if mustDescribe {
+	version := a.w.schemaVersion(ctx, timing.Checks)
+	views := exposure.Count(a.shown)
+	if described == nil || described.version != version || described.views != views || described.hasOldSearch() {
 		described, err = a.w.describeReturning(ctx, a.shown)
 		if err != nil {
 			return outdated(catalogError(ctx, err))
 		}
+		described.version = version
+		described.views = views
 		a.w.returning.Store(described)
 	}
 	a.returning = described
@@ -79,7 +72,7 @@ func (a *audience) prepareReturning(ctx context.Context) (err error) {
 }
 
 func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) (*returningSchema, error) {
-	schema := &returningSchema{at: time.Now(), tables: map[row.Name]*row.Table{}, unsearched: map[row.Name][]keyConversion{}}
+	schema := &returningSchema{tables: map[row.Name]*row.Table{}, unsearched: map[row.Name][]keyConversion{}}
 	if !slices.ContainsFunc(w.sql, func(s statement) bool { return s.returning }) {
 		return schema, nil
 	}

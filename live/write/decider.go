@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/lanes"
@@ -17,6 +17,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -25,10 +26,6 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
-
-// describedFor is how long a decider keeps the descriptions of its tables. It has no other way to
-// learn of a migration.
-const describedFor = 10 * time.Second
 
 // question is a condition that the database decides once, for one actor.
 type question struct {
@@ -54,15 +51,13 @@ type decider struct {
 	db      feed.Database
 	catalog func(context.Context) query.Catalog
 	define  func(context.Context) (question, error)
-
-	mu   sync.Mutex // guards last
-	last *declaredQuestion
+	last    atomic.Pointer[declaredQuestion]
 }
 
 // declaredQuestion is a question as it compiles without row-level security.
 type declaredQuestion struct {
 	question
-	at       time.Time
+	version  string        // of the schema
 	source   secure.Source // its Watcher is nil if the catalog is no engine's
 	compiled *query.Query
 	needs    []rlsplan.Need
@@ -92,10 +87,9 @@ type decision struct {
 // [query.ErrDefinition] if it does not fit them.
 func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalog, error) {
 	catalog, source := d.declarations(prefetchedEarlier(ctx))
-	d.mu.Lock()
-	last := d.last
-	d.mu.Unlock()
-	if last != nil && time.Since(last.at) < describedFor && last.source.Same(source) {
+	version := plans.Of(&catalog).Schema.Version(ctx, d.db, timing.Checks.Duration())
+	last := d.last.Load()
+	if last != nil && last.version == version && last.source.Same(source) {
 		return last, last.describing(ctx, d.db, catalog), nil
 	}
 	ctx = prefetched(ctx, d.db)
@@ -104,14 +98,13 @@ func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalo
 	if err != nil {
 		return nil, catalog, err
 	}
-	next := &declaredQuestion{question: asked, at: time.Now(), source: source}
+	plans.Of(&asked.def).Generated = asked.table.Name != plans.NoTable // A require stands alone.
+	next := &declaredQuestion{question: asked, version: version, source: source}
 	catalog = next.describing(ctx, d.db, catalog)
 	if err := next.compile(catalog); err != nil {
 		return nil, catalog, err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.last = next
+	d.last.Store(next)
 	return next, catalog, nil
 }
 
@@ -125,19 +118,6 @@ func (d *decider) declarations(ctx context.Context) (catalog query.Catalog, _ se
 		catalog = source.Declared(catalog)
 	}
 	return catalog, source
-}
-
-// lastTables returns the inner tables of the question as it was last compiled.
-func (d *decider) lastTables() (names []row.Name) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.last == nil {
-		return nil
-	}
-	for name := range d.last.tables.Range {
-		names = append(names, name.(row.Name))
-	}
-	return names
 }
 
 // describing returns a catalog that describes each table once.

@@ -2,9 +2,7 @@ package write
 
 import (
 	"context"
-	"slices"
 	"sync"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/query"
@@ -30,20 +28,4 @@ func keepingForeignKeys(ctx context.Context, c query.Catalog, known *sync.Map) q
 		return keys, nil
 	}
 	return c
-}
-
-// notingForeignKeys returns a catalog that makes the plan expire if its rules read a foreign key.
-// They do so only where a column ignores case or padding.
-func (p *plan) notingForeignKeys(ctx context.Context, c query.Catalog) query.Catalog {
-	if read := c.ForeignKeys; read != nil {
-		c.ForeignKeys = func(name row.Name) ([]sqlinfo.ForeignKey, error) {
-			p.keysReadAt = time.Now()
-			return read(name)
-		}
-	}
-	return keepingForeignKeys(ctx, c, new(sync.Map))
-}
-
-func hasTextKey(t *row.Table) bool {
-	return slices.ContainsFunc(t.Key, func(column int) bool { return t.Columns[column].Type.Kind == row.Text })
 }

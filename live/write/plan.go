@@ -16,7 +16,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
-	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -65,16 +64,8 @@ type plan struct {
 	// secured are the entities with row-level security that it writes or that its rules read.
 	secured []string
 	allowed map[string]rolePlan // by the roles that a claim may choose
-	// analyzedAt is when its rules read the views of a set, or the collations of another table with
-	// a text key. keysReadAt is when they read foreign keys. Each is zero if they read none.
-	analyzedAt, keysReadAt time.Time
-}
-
-// mayHaveOldRules reports whether the rules are due to be compiled again. Nothing reports that a
-// view was replaced, or that a foreign key or another table has changed.
-func (p *plan) mayHaveOldRules() bool {
-	isOlder := func(at time.Time, d *timing.Deadline) bool { return !at.IsZero() && time.Since(at) >= d.Duration() }
-	return isOlder(p.analyzedAt, timing.Analysis) || isOlder(p.keysReadAt, timing.ForeignKeys)
+	// version is that of the whole schema, of which the rules may read any part.
+	version string
 }
 
 // set is a column that the write sets.

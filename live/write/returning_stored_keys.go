@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -26,6 +27,7 @@ type keyConversion struct {
 type keySearch string
 
 const (
+	typedKeys    keySearch = "typed" // The table cannot store a key of another type.
 	noneConfused keySearch = "none"
 	someConfused keySearch = "some"
 	tooManyKeys  keySearch = "too many" // Each write checks its own: see [audience.checkKeys].
@@ -50,6 +52,10 @@ func (t *tracer) acceptConversion(ctx context.Context, key lineage.Read, to row.
 		return true
 	}
 	outcome := t.searchKeys(ctx, key, to)
+	if outcome == typedKeys {
+		return true
+	}
+	t.schema.searchedAt = time.Now()
 	conversion := keyConversion{key.Origin, to}
 	if noted := t.schema.unsearched[key.Table]; outcome == tooManyKeys && !slices.Contains(noted, conversion) {
 		t.schema.unsearched[key.Table] = append(noted, conversion)
@@ -78,9 +84,9 @@ func (t *tracer) keySearchSQL(key lineage.Read, to row.Kind) string {
 	when := func(condition string, outcome keySearch) {
 		fmt.Fprintf(&cases, "WHEN %s THEN '%s' ", condition, outcome)
 	}
-	when(fmt.Sprintf(isRowID, sqltext.Literal(key.Origin)), noneConfused)
+	when(fmt.Sprintf(isRowID, sqltext.Literal(key.Origin)), typedKeys)
 	if key.Type.Kind == row.Int || key.Type.Kind == row.Text {
-		when(isStrict, noneConfused)
+		when(isStrict, typedKeys)
 	}
 	keys := selectAsK(key.Table, key.Origin)
 	if isIndexed := to == row.Text && t.isFirstOfKey(key); !isIndexed {

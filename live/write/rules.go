@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
@@ -97,16 +98,12 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 			if tables[name], err = w.db.Table(ctx, name); err != nil {
 				return nil, catalogError(ctx, err)
 			}
-			if hasTextKey(tables[name]) { // A migration can make a reference to it ignore case.
-				p.analyzedAt = time.Now()
-			}
 		}
 		return tables[name], nil
 	}
-	catalog = p.notingForeignKeys(ctx, catalog)
+	catalog = keepingForeignKeys(ctx, catalog, new(sync.Map))
 	if analyze := catalog.Analyze; analyze != nil {
 		catalog.Analyze = func(sql string) (*sqlinfo.Select, error) {
-			p.analyzedAt = time.Now()
 			info, err := analyze(sql)
 			if err != nil && !errors.Is(err, sqlinfo.ErrRejected) {
 				err = catalogError(ctx, err)
@@ -116,10 +113,12 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 	}
 	compile := func(where, rule, visible string) (q *query.Query) {
 		if err == nil {
-			q, err = query.CompileWith(query.Definition{
+			def := query.Definition{
 				Name: w.name, Where: where, Visible: rule, EntityVisible: visible, Columns: w.entity.Columns, SkipDropped: w.entity.SkipDropped,
 				Every: time.Hour, // any interval makes $now the clock
-			}, p.table, catalog)
+			}
+			plans.Of(&def).Generated = true
+			q, err = query.CompileWith(def, p.table, catalog)
 		}
 		return q
 	}

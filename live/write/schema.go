@@ -10,10 +10,22 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
+
+// schemaVersion returns a text that changes at most maxAge after any migration.
+func (w *Write) schemaVersion(ctx context.Context, maxAge *timing.Deadline) string {
+	var catalog query.Catalog
+	if w.catalog != nil {
+		catalog = w.catalog(ctx)
+	}
+	return plans.Of(&catalog).Schema.Version(ctx, w.db, maxAge.Duration())
+}
 
 // schemaQuery returns the query for a fingerprint of the table's definition and triggers. On SQLite
 // that is the DDL. On PostgreSQL the query also locks the table against ALTER TABLE until the

@@ -103,6 +103,7 @@ func (m *matcher) prepare(ctx context.Context) (*compiledWhere, error) {
 	}
 	def := declared.def
 	def.EntityVisible = ""
+	plans.Of(&def).Generated = false
 	if c.Query, err = query.CompileWith(def, declared.table, catalog); err != nil {
 		return nil, err
 	}

@@ -75,6 +75,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/rejection"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/secure"
@@ -199,8 +200,9 @@ func (w *Write) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	version := w.schemaVersion(ctx, timing.WriteRules)
 	schema, ran := w.schema.Load().(string)
-	if p := w.plan.Load(); p != nil && p.schema == schema && p.policies == policies && !p.mayHaveOldRules() {
+	if p := w.plan.Load(); p != nil && p.schema == schema && p.policies == policies && p.version == version {
 		return nil
 	}
 	if policies, err = w.withUpdatePlans(ctx, policies); err != nil {
@@ -218,6 +220,7 @@ func (w *Write) Prepare(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", w.title(), err)
 	}
 	p.schema, p.replaces = schema, table.Engine == row.SQLite && replacesRows(schema)
+	p.version = version
 	w.compileAllowedRoles(ctx, p)
 	w.plan.Store(p)
 	return nil

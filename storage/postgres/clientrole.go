@@ -54,6 +54,19 @@ SELECT sum(hashtextextended(part, 0)), (%s) FROM (
 // publishedSchemasSQL is a part of policyVersionSQL that needs PostgreSQL 15.
 const publishedSchemasSQL = `UNION ALL SELECT (m.oid, m.xmin)::text FROM pub JOIN pg_publication_namespace m ON pnpubid = pub.oid`
 
+// foreignKeyPartsSQL adds the foreign keys to policyVersionSQL, and the triggers that no longer
+// enforce them.
+const foreignKeyPartsSQL = `UNION ALL SELECT (k.oid, k.xmin)::text FROM relations r JOIN pg_constraint k ON conrelid = r.oid
+	UNION ALL SELECT oid::text FROM pg_trigger WHERE tgenabled = 'D'`
+
+func (d *Database) schemaVersion(ctx context.Context) (string, error) {
+	rows, err := d.query(ctx, fmt.Sprintf(policyVersionSQL, searchPathsSQL, foreignKeyPartsSQL), d.opts.Publication)
+	if err != nil {
+		return "", err
+	}
+	return rows[0][0] + rows[0][1], nil
+}
+
 // Version implements [sqlrole.Catalog].
 func (c policyCatalog) Version(ctx context.Context) (string, error) {
 	schemas := ""

@@ -201,7 +201,7 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 		end()
 		return nil, fmt.Errorf("postgres: open: %w", err)
 	}
-	*sqlinfo.AttachedOf(d) = sqlinfo.Attached{CheckSelects: d.validSelects, Gate: d.pool.gate, LockWaits: d.lockWaits}
+	*sqlinfo.AttachedOf(d) = sqlinfo.Attached{CheckSelects: d.validSelects, Gate: d.pool.gate, LockWaits: d.lockWaits, SchemaVersion: d.schemaVersion}
 	if err := d.identify(ctx); err != nil {
 		d.Close()
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42704" { // an unknown setting

@@ -92,6 +92,16 @@ func Views(c *Columns, entity string, table row.Name) (views []*View) {
 	return views
 }
 
+// Count returns a number that grows with each declaration.
+func Count(c *Columns) (n int) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, s := range c.sources {
+		n += 1 + len(s.views)
+	}
+	return n
+}
+
 // Shown reports whether a query of the entity shows a column to anybody. With an empty entity, any
 // query of the table counts, and a table that nothing declares has no restriction.
 func (c *Columns) Shown(entity string, table row.Name, column string) bool {

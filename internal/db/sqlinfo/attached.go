@@ -1,6 +1,7 @@
 package sqlinfo
 
 import (
+	"context"
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/activity"
@@ -15,6 +16,8 @@ type Attached struct {
 	CheckSelects SelectChecker
 	Gate         *lanes.Gate
 	LockWaits    activity.LockWaits
+	// SchemaVersion returns a text that changes with each migration.
+	SchemaVersion func(context.Context) (string, error)
 	// Pooled means that a second connection may be served only after the first has been returned.
 	Pooled bool
 	// PoolerFindings are about the settings that the sessions had at the start.

@@ -48,8 +48,8 @@ const noComments = "comments are not supported"
 
 // lex splits a condition or an order into the parser's tokens.
 func (p *parser) lex(s string) {
-	if len(s) > MaxText {
-		p.fail(MaxText, "longer than %d bytes", MaxText)
+	if most := MaxText * p.scale; len(s) > most {
+		p.fail(most, "longer than %d bytes", most)
 	}
 	tokens, err := sqltext.Lex(s, sqltext.Condition)
 	for _, t := range tokens {

@@ -18,12 +18,15 @@ type Attachment[T any] = attach.Point[T]
 // Of returns the attachment that a compiled query or include embeds.
 func Of[T any](holder attach.Holder[T]) *T { return attach.Of(holder) }
 
-// Guard is the attachment of a definition. It has what is known of the query's guard.
+// Guard is the attachment of a definition. It has what is known of its guard and its origin.
 type Guard struct {
 	// Inputs are those that the guard reads. Nil means that they are unknown.
 	Inputs []string
 	// Public means that the guard admits everyone.
 	Public bool
+	// Generated means that Tidewire has put the definition together from declared conditions. The
+	// limits are for each of those, and not for their sum.
+	Generated bool
 }
 
 // CountedRows describes what the count(*) of a query with values counts.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/live/internal/schemaversion"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -64,6 +65,8 @@ type Catalog struct {
 	Admission *AdmissionRequest
 	// ProofRows replaces [MaxProofRows], unless it is zero.
 	ProofRows int
+	// Schema is the engine's, or nil.
+	Schema *schemaversion.Cache
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
 	Watcher any
 }

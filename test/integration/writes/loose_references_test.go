@@ -74,19 +74,18 @@ func TestWriteRulesFollowMigrationsOfALooseReference(t *testing.T) {
 	const pages = "CREATE TABLE pages (id varchar(9) PRIMARY KEY, team int); INSERT INTO pages VALUES ('a', 2); CREATE TABLE marks (id integer PRIMARY KEY, remark int);"
 	for name, c := range map[string]struct {
 		kind, schema, migration string
-		deadline                *timing.Deadline
 	}{
 		"a dropped index": {
 			onSQLite, `CREATE TABLE remarks (id integer PRIMARY KEY, page text COLLATE RTRIM REFERENCES pages);
-				CREATE UNIQUE INDEX one ON pages (id COLLATE RTRIM)`, "DROP INDEX one", timing.ForeignKeys,
+				CREATE UNIQUE INDEX one ON pages (id COLLATE RTRIM)`, "DROP INDEX one",
 		},
 		"a new foreign key": {
 			onPostgres, "CREATE TABLE remarks (id integer PRIMARY KEY, page char(3))",
-			"ALTER TABLE remarks ADD FOREIGN KEY (page) REFERENCES pages", timing.ForeignKeys,
+			"ALTER TABLE remarks ADD FOREIGN KEY (page) REFERENCES pages",
 		},
 		"a new collation": {
 			onSQLite, "CREATE TABLE remarks (id integer PRIMARY KEY, page text REFERENCES pages)",
-			"DROP TABLE remarks; CREATE TABLE remarks (id integer PRIMARY KEY, page text COLLATE RTRIM REFERENCES pages)", timing.Analysis,
+			"DROP TABLE remarks; CREATE TABLE remarks (id integer PRIMARY KEY, page text COLLATE RTRIM REFERENCES pages)",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -99,7 +98,7 @@ func TestWriteRulesFollowMigrationsOfALooseReference(t *testing.T) {
 			w.wantVerdict("bob", mark, object{"id": 1}, "WRITE_FORBIDDEN")
 
 			w.exec(c.migration + "; INSERT INTO pages VALUES ('a ', 1); INSERT INTO remarks VALUES (1, 'a')")
-			defer c.deadline.Extend(-c.deadline.Duration())()
+			defer timing.WriteRules.Extend(-timing.WriteRules.Duration())()
 			w.wantVerdict("ann", mark, object{"id": 2}, "WRITE_FORBIDDEN")
 			w.wantVerdict("bob", mark, object{"id": 3}, "ok")
 		})

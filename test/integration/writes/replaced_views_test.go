@@ -20,7 +20,7 @@ func TestWriteRuleFollowsAReplacedView(t *testing.T) {
 			w.wantVerdict("ann", vote, object{"id": 1, "ticket": 4}, "ok")
 
 			w.exec("DROP VIEW open_tickets; CREATE VIEW open_tickets AS SELECT id FROM tickets WHERE locked = 0")
-			defer timing.Analysis.Extend(-timing.Analysis.Duration())()
+			defer timing.WriteRules.Extend(-timing.WriteRules.Duration())()
 			w.wantVerdict("ann", vote, object{"id": 2, "ticket": 4}, "WRITE_FORBIDDEN")
 			w.wantVerdict("ann", vote, object{"id": 3, "ticket": 1}, "ok")
 		})
