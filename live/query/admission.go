@@ -34,9 +34,8 @@ type admission struct {
 	known        map[int]*node             // see [compiler.whereKnown]
 	affixes      map[string][]string       // the literals that || joins to each input
 	extractors   map[string]*regexp.Regexp // see [candidates.Input]
-	record       recordType
-	rules        *node    // the access rules of the query and its entity
-	joins        [][2]int // see [Query.joinedTerms]
+	rules        *node                     // the access rules of the query and its entity
+	joins        [][2]int                  // see [Query.joinedTerms]
 }
 
 // junctionParent qualifies a column of the parent within the subquery of a junction.
@@ -52,7 +51,6 @@ func (c *compiler) beginAdmission() (err error) {
 	c.admission = &admission{
 		AdmissionRequest: request, pins: map[string]int{}, lists: map[string]int{},
 		known: map[int]*node{}, affixes: map[string][]string{}, extractors: map[string]*regexp.Regexp{},
-		record: recordType{c.q.Table, c.q.Definition.Entity},
 	}
 	def := &c.q.Definition
 	c.admission.declared = c.inputsWithIncludes()
@@ -160,7 +158,6 @@ func (c *compiler) pathCondition(t *row.Table, includes map[string]Include, path
 	if err := c.relate(n, inc, child); err != nil {
 		return "", err
 	}
-	c.admission.record = recordType{child, n.Entity}
 	for _, l := range n.Links {
 		parts = append(parts, c.equalJoin(tableColumn{child, l.Child}, tableColumn{t, l.Parent}, name(child, l.Child), "outer."+name(t, l.Parent)))
 	}
@@ -203,6 +200,8 @@ func (c *compiler) finishAdmission(parts []*node) (err error) {
 	}
 	defer catch(&err)
 	c.addInputsOfIncludes()
+	own := 1 + bit(strings.TrimSpace(q.Definition.Visible) != "")
+	c.dropFixedFilters(parts[0], conjunction(parts[own:]))
 	a.rules = conjunction(parts[1:])
 	a.joins = q.joinedTerms(parts[0])
 	a.constrained = c.constrainedInputs(parts[0], c.hasOutcome)
@@ -219,7 +218,7 @@ func (c *compiler) finishAdmission(parts []*node) (err error) {
 		p.spec.Optional = true
 		p.stored = p.stored || strings.HasPrefix(p.name, plans.KeyParam)
 	}
-	c.describeAdmission(conjunction(parts[:1+bit(strings.TrimSpace(q.Definition.Visible) != "")]))
+	c.describeAdmission(conjunction(parts[:own]))
 	a.Lookups = c.lookupsFromRecord(parts[0])
 	q.sparse = !c.security().WholeRows
 	plans.Of(q).Admission = &a.Admission

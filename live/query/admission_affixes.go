@@ -44,3 +44,12 @@ func patternOf(input string, o syntax.Operand) string {
 	}
 	return ".*?"
 }
+
+func inputsIn(e syntax.Expr) (names []string) {
+	for _, o := range syntax.All[syntax.Operand](e) {
+		if o.Kind == syntax.IsParam && !o.IsNow() {
+			names = append(names, o.Text)
+		}
+	}
+	return names
+}

@@ -1,89 +1,93 @@
 package query
 
-import (
-	"slices"
+import "slices"
 
-	"github.com/tidewire/tidewire/internal/db/syntax"
-	"github.com/tidewire/tidewire/live/row"
-)
-
-// A fixed filter is an operand of the outermost AND of a where that reads only the record, such as
-// NOT done. It is the same for all users. A write compares a row that has left such a filter with
-// what its user saw, so that an undo works, and asks an admission without the fixed filters.
+// A fixed filter is an operand of the outermost AND of a where that lacks the same rows for all
+// users, such as NOT done. So is lane = $lane, which lacks the rows without a lane. That takes a
+// shown column, and an input that neither the guard nor another kind of condition reads.
 //
-// A test such as lane = $lane counts as one too, since it lacks the same rows for all users: those
-// without a lane. That takes a shown column, and an input that no other kind of condition reads.
+// Two forms of an admission leave fixed filters out. The one that decides what a write compares
+// with before ignores those that read only the record, so that an undo works. The one for a row
+// that its entity's rule gives to the actor ignores all, also those of the record's parents.
 
-// recordType is that of the record which an admission is about.
-type recordType struct {
-	table  *row.Table
-	entity string
-}
-
-// withoutFixedFilters rewrites the where of an admission.
-func (c *compiler) withoutFixedFilters(where syntax.Expr) syntax.Expr {
+// dropFixedFilters replaces the filters that the form ignores by TRUE. entityRule is that of the
+// query's own entity.
+func (c *compiler) dropFixedFilters(where, entityRule *node) {
 	a := c.admission
-	others := withoutOperands(where, len(a.Path), c.mayBeFixedFilter)
-	isRestricted := func(input string) bool { return a.GuardReads(input) || slices.Contains(inputsIn(others), input) }
-	return withoutOperands(where, len(a.Path), func(e syntax.Expr) bool {
-		return c.mayBeFixedFilter(e) && !slices.ContainsFunc(inputsIn(e), isRestricted)
-	})
-}
-
-// withoutOperands returns a copy of a condition with TRUE for some operands of its outermost AND.
-// depth is the number of subqueries that [compiler.pathCondition] has put around the record, each
-// as the last operand of an AND.
-func withoutOperands(e syntax.Expr, depth int, drops func(syntax.Expr) bool) syntax.Expr {
-	if and, isLogical := e.(syntax.Logical); isLogical && and.Op == "and" {
-		and.Args = slices.Clone(and.Args)
-		for i := range and.Args {
-			if depth == 0 || i == len(and.Args)-1 {
-				and.Args[i] = withoutOperands(and.Args[i], depth, drops)
-			}
+	record, rule := c.q.sources[0], entityRule
+	tests := conjuncts(where)
+	var candidates []*node
+	for range a.Path {
+		at := slices.IndexFunc(tests, leadsToRecord)
+		if at < 0 { // The actor's role may not read the include.
+			return
 		}
-		return and
+		sub := tests[at].sub
+		candidates = slices.Concat(candidates, tests[:at], tests[at+1:])
+		record, rule = sub.sources[0], sub.visible
+		tests = slices.DeleteFunc(conjuncts(sub.where), func(n *node) bool {
+			isJoin := slices.ContainsFunc(c.q.operandsOf(n).columns, func(term int) bool { return c.q.terms[term].source.index < record.index })
+			return isJoin || rule != nil && slices.Contains(conjuncts(rule), n)
+		})
 	}
-	if exists, isTest := e.(syntax.Test); isTest && depth > 0 {
-		inner := *exists.Selects[0]
-		inner.Where = withoutOperands(inner.Where, depth-1, drops)
-		exists.Selects = []*syntax.Selection{&inner}
-		return exists
+	var ignored []*node
+	if a.IgnoresFilters {
+		readsMore := func(n *node) bool { return !c.q.readsOnlySource(n, record) }
+		ignored = c.fixedFilters(slices.DeleteFunc(slices.Clone(tests), readsMore), where)
 	}
-	if depth == 0 && drops(e) {
-		return syntax.Test{Left: syntax.Operand{Kind: syntax.IsTrue}}
-	}
-	return e
-}
-
-func inputsIn(e syntax.Expr) (names []string) {
-	for _, o := range syntax.All[syntax.Operand](e) {
-		if o.Kind == syntax.IsParam && !o.IsNow() {
-			names = append(names, o.Text)
+	if rule != nil && c.q.tellsActorsApart(rule) {
+		all := c.fixedFilters(append(candidates, tests...), where)
+		a.FiltersOwnRows = len(all) > len(ignored)
+		if a.ForOwnRow {
+			ignored = all
 		}
 	}
-	return names
-}
-
-func (c *compiler) mayBeFixedFilter(e syntax.Expr) bool {
-	record := c.admission.record
-	shown := c.catalog.Entities[record.entity].Shown(record.table)
-	isHidden := func(o syntax.Operand) bool {
-		i := findColumn(record.table, o)
-		return isPlainColumn(o) && (i < 0 || !slices.Contains(shown, record.table.Columns[i].Name))
+	for _, n := range ignored {
+		*n = *c.constant(true)
 	}
-	testsSecret := inputsIn(e) != nil && slices.ContainsFunc(syntax.All[syntax.Operand](e), isHidden)
-	return !testsSecret && c.readsOnlyRecordAndInputs(e)
 }
 
-func (c *compiler) readsOnlyRecordAndInputs(e syntax.Expr) bool {
-	readsTable := func(t syntax.Test) bool { return t.Selects != nil || t.Set != "" }
-	readsMore := func(o syntax.Operand) bool {
-		if o.Call != nil {
-			_, isRule := c.catalog.Rules[o.Text]
-			return isRule || o.Call.Scalar != nil
+// fixedFilters returns those among some operands of a where.
+func (c *compiler) fixedFilters(tests []*node, where *node) []*node {
+	tests = slices.DeleteFunc(tests, func(n *node) bool { return !c.mayBeFixedFilter(n) })
+	for {
+		usedElsewhere := map[string]int{}
+		for _, input := range c.q.operandsOf(where).inputs {
+			usedElsewhere[input]++
 		}
-		// Within an include, a qualified column may be one of the parent.
-		return o.Kind == syntax.IsParam && !isClientInput(o.Text) || o.Table != "" && len(c.admission.Path) > 0
+		for _, input := range c.q.operandsOf(conjunction(tests)).inputs {
+			usedElsewhere[input]--
+		}
+		isRestricted := func(input string) bool { return usedElsewhere[input] > 0 || c.admission.GuardReads(input) }
+		at := slices.IndexFunc(tests, func(n *node) bool { return slices.ContainsFunc(c.q.operandsOf(n).inputs, isRestricted) })
+		if at < 0 {
+			return tests
+		}
+		tests = slices.Delete(tests, at, at+1)
 	}
-	return !slices.ContainsFunc(syntax.All[syntax.Test](e), readsTable) && !slices.ContainsFunc(syntax.All[syntax.Operand](e), readsMore)
+}
+
+func (c *compiler) mayBeFixedFilter(n *node) bool {
+	read := c.q.operandsOf(n)
+	for input, column := range c.admission.pins {
+		isPin := func(test *node) bool { return test.op == opEq && test.col == column && test.col2 == column }
+		if isPin(n) && c.q.terms[column].NotNull { // It lacks no row.
+			return false
+		}
+		if c.admission.GuardReads(input) && slices.ContainsFunc(read.joins, isPin) {
+			return false
+		}
+	}
+	testsSecret := read.inputs != nil && slices.ContainsFunc(read.columns, func(column int) bool { return !c.isShown(column) })
+	return !testsKey(n) && !read.actor && !read.ruled && !testsSecret
+}
+
+func (q *Query) readsOnlySource(n *node, of *source) bool {
+	isOther := func(term int) bool { return q.terms[term].source != of }
+	return n.everyLeaf(func(leaf *node) bool { return leaf.sub == nil }) && !slices.ContainsFunc(q.operandsOf(n).columns, isOther)
+}
+
+// tellsActorsApart reports whether a rule asks more of the actor than to be signed in.
+func (q *Query) tellsActorsApart(rule *node) bool {
+	return !rule.everyLeaf(func(n *node) bool { return n.op == opParamGiven || n.op == opParamNull || !q.operandsOf(n).actor })
 }

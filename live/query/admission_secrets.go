@@ -17,6 +17,12 @@ func (c *compiler) isHidden(column int) bool {
 	return !slices.Contains(c.catalog.Entities[c.q.Definition.Entity].Shown(c.q.Table), c.q.terms[column].Name)
 }
 
+// isShown reports whether a stored column is read through an entity that shows it.
+func (c *compiler) isShown(column int) bool {
+	from := c.q.terms[column].source
+	return from.index == 0 && !c.isHidden(column) || slices.Contains(c.entitiesShowing(column), from.entity)
+}
+
 // isSecret reports whether no client knows a stored column, as far as SQL can tell.
 func (c *compiler) isSecret(column int) bool {
 	known := c.whereKnown([]int{column})
@@ -64,9 +70,8 @@ func (c *compiler) whereKnown(columns []int) (conditions []*node) {
 
 func (c *compiler) compileKnown(column int) *node {
 	from, entities := c.q.terms[column].source, c.entitiesShowing(column)
-	isShown := from.index == 0 && !c.isHidden(column) || slices.Contains(entities, from.entity)
 	hasFewValues := c.typ(column).Kind == row.Bool || c.typ(column).Kind == row.Enum
-	if isShown || hasFewValues || c.isTag(column) {
+	if c.isShown(column) || hasFewValues || c.isTag(column) {
 		return nil
 	}
 	var rules []string

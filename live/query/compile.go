@@ -224,9 +224,6 @@ func (c *compiler) condition(text string, not bool) (n *node, err error) {
 	if isJoin := c.nested != nil && c.part == "by" && len(c.expanding) == 0; isJoin {
 		c.nested.markJunction(e)
 	}
-	if a := c.admission; a != nil && a.IgnoresFilters && c.part == "where" && len(c.expanding) == 0 {
-		e = c.withoutFixedFilters(e)
-	}
 	if own := c.nested == nil && len(c.expanding) == 0; own && c.excerpt() != nil {
 		return c.excerptOf(e), nil
 	}

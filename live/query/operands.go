@@ -14,6 +14,7 @@ type operands struct {
 	columns []int    // the terms of stored columns
 	joins   []*node  // the equalities of two terms
 	actor   bool
+	ruled   bool     // an access rule applies to a subquery
 	claims  []string // the parameters of the actor, also those in the text of a set
 }
 
@@ -63,6 +64,7 @@ func (o *operands) add(parts ...any) {
 		case *subquery:
 			o.add(part.where, part.link, part.result)
 			o.actor = o.actor || part.sources[0].derived != nil // A set may read the actor.
+			o.ruled = o.ruled || part.visible != nil
 			o.addClaimsOf(part.sources[0].derived)
 		case arg:
 			o.addParam(part.param)

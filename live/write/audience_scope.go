@@ -30,7 +30,8 @@ type scopeName struct {
 // scope has the views of an entity or a table, sorted by what they mean for one actor.
 type scope struct {
 	table *row.Table
-	form  plans.AdmissionForm
+	// keepsFilters means that the actor's own rows get no views without fixed filters.
+	keepsFilters bool
 	// open show every row that the write can return.
 	open []*exposure.View
 	// conditional show some rows.
@@ -108,10 +109,11 @@ func (a *audience) scopeOf(ctx context.Context, name scopeName) *scope {
 	views := exposure.Views(a.shown, name.entity, name.table)
 	slices.SortStableFunc(views, func(x, y *exposure.View) int { return cmp.Compare(costOf(x), costOf(y)) })
 	ctx = withPrefetch(ctx, views)
-	s := &scope{form: plans.AdmissionForm{IgnoresFilters: name.compares, ForList: a.w.hasList() || a.w.def.SQL != nil}}
+	s := &scope{}
+	form := plans.AdmissionForm{IgnoresFilters: name.compares, ForList: a.w.hasList() || a.w.def.SQL != nil}
 	for _, v := range views {
 		if !s.covers(v) {
-			a.addView(ctx, s, v)
+			a.addView(ctx, s, v, form)
 		}
 	}
 	if !slices.ContainsFunc(views, func(v *exposure.View) bool { return !s.covers(v) }) {
@@ -144,7 +146,7 @@ func isPlain(v *exposure.View) bool {
 
 const noInput = "{}"
 
-func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.View) {
+func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.View, form plans.AdmissionForm) {
 	q := declared.Query
 	if q == nil {
 		s.open = append(s.open, declared)
@@ -157,10 +159,10 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	// A declared write has applied the rules of its entity, but statements of SQL have not.
 	e, _ := q.Entity(declared.Entity)
 	entityHolds := a.w.def.SQL == nil || e.Visible == "" && e.Policy == nil && !e.RowSecurity && e.ImportedPolicies == ""
-	v := &view{View: declared, Admission: &plans.Admission{Always: true}, guard: exposure.Undecided}
+	v := &view{View: a.shownIn(declared, form), Admission: &plans.Admission{Always: true}, guard: exposure.Undecided}
 	if !entityHolds || !isPlain(declared) || a.mayNeedInputOfInclude(ctx, q) {
 		var err error
-		if v.decision, err = a.w.deciderOf(declared, s.form).decisionFor(ctx, a.attributes()); err != nil {
+		if v.decision, err = a.w.deciderOf(declared, form).decisionFor(ctx, a.attributes()); err != nil {
 			reportUnlessDenied(q, err)
 			return
 		}
@@ -178,16 +180,38 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	case !v.Always || !v.whereDecides:
 		s.conditional = append(s.conditional, v)
 		if v.NeedsOtherRules {
-			a.addForm(ctx, s, declared, plans.AdmissionForm{UsesOtherRules: true, ForList: s.form.ForList})
+			a.addForm(ctx, s, declared, form)
 		}
 	case v.guard == exposure.Allowed:
-		s.open = append(s.open, declared)
+		s.open = append(s.open, v.View)
 	default:
-		s.undecided = append(s.undecided, declared)
+		s.undecided = append(s.undecided, v.View)
 	}
-	if v.NeedsSearch && !s.covers(declared) {
-		a.addForm(ctx, s, declared, plans.AdmissionForm{UsesOtherRules: true, Searches: true})
+	if v.FiltersOwnRows && !form.ForOwnRow && !s.keepsFilters && declared.Entity != "" {
+		unfiltered := form
+		unfiltered.ForOwnRow = true
+		if !s.covers(a.shownIn(declared, unfiltered)) {
+			a.addView(ctx, s, declared, unfiltered)
+		}
 	}
+	if v.NeedsSearch && !s.covers(v.View) {
+		form.Searches = true
+		form.ForList = false
+		a.addForm(ctx, s, declared, form)
+	}
+}
+
+// shownIn returns a view with the columns that it has in a form. Without its fixed filters, it has
+// only those that all views of its entity show, since a filter may be what protects the others.
+func (a *audience) shownIn(v *exposure.View, form plans.AdmissionForm) *exposure.View {
+	if !form.ForOwnRow {
+		return v
+	}
+	common := &exposure.View{Query: v.Query, Path: v.Path, Entity: v.Entity, Columns: v.Columns}
+	for _, other := range exposure.Views(a.shown, v.Entity, row.Name{}) {
+		common.Columns = plans.Narrow(common.Columns, other.Columns)
+	}
+	return common
 }
 
 // mayNeedInputOfInclude reports whether the guard of a query without conditions does not allow the
@@ -201,13 +225,13 @@ func (a *audience) mayNeedInputOfInclude(ctx context.Context, q *exposure.Query)
 
 // addForm adds the view once more, for the rows that it has only with other inputs.
 func (a *audience) addForm(ctx context.Context, s *scope, declared *exposure.View, form plans.AdmissionForm) {
-	form.IgnoresFilters = s.form.IgnoresFilters
+	form.UsesOtherRules = true
 	d, err := a.w.deciderOf(declared, form).decisionFor(ctx, a.attributes())
 	if err != nil {
 		reportUnlessDenied(declared.Query, err)
 		return
 	}
-	s.conditional = append(s.conditional, &view{View: declared, decision: d, Admission: plans.Of(d.q).Admission, guard: exposure.Undecided})
+	s.conditional = append(s.conditional, &view{View: a.shownIn(declared, form), decision: d, Admission: plans.Of(d.q).Admission, guard: exposure.Undecided})
 }
 
 // reportUnlessDenied reports why a query adds no columns, unless that is a verdict on the actor.

@@ -192,8 +192,8 @@ type preparedWhere struct {
 // connections and guards. An error waits there, so that a repetition still gets its stored answer.
 func (a *audience) prepareWhere(ctx context.Context) context.Context {
 	isOpen := func(v *exposure.View, harmless plans.Harmless) bool {
-		s := &scope{}
-		a.addView(ctx, s, v)
+		s := &scope{keepsFilters: true}
+		a.addView(ctx, s, v, plans.AdmissionForm{})
 		return len(s.open) > 0 || slices.ContainsFunc(s.conditional, func(v *view) bool {
 			return v.whereDecides && v.guard == exposure.Allowed && v.OnlyInputs(harmless)
 		})

@@ -39,6 +39,8 @@ type AdmissionForm struct {
 	Searches bool
 	// IgnoresFilters leaves out the conditions of where that read nothing but the record.
 	IgnoresFilters bool
+	// ForOwnRow leaves out all fixed filters, if the rule of the record's entity reads the actor.
+	ForOwnRow bool
 	// UsesOtherRules asks the rules of other entities whether the actor knows the value of an
 	// input. They can fail where the query would not, so the first form does without them.
 	UsesOtherRules bool
@@ -67,6 +69,8 @@ type Admission struct {
 	GuardLists []string
 	// GuardLacksInput means that the guard may read a required input which no column gives.
 	GuardLacksInput bool
+	// FiltersOwnRows means that a form with ForOwnRow may show more.
+	FiltersOwnRows bool
 	// NeedsOtherRules means that a form which uses them may show more.
 	NeedsOtherRules bool
 	// NeedsSearch means that the actor may get the record with another input than GuardInput.
