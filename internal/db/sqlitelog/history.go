@@ -52,11 +52,10 @@ func historyOf(ctx context.Context, s feed.Snapshot, t *row.Table, after int64) 
 	if err != nil {
 		return h, err
 	}
-	key := namesOf(t, t.Key)
 	for _, cut := range cuts {
 		var l Layout
 		isKnown := !cut[0].IsNull() && json.Unmarshal([]byte(cut[0].Text()), &l) == nil
-		if !isKnown || l.Next != next || slices.ContainsFunc(key, l.lacks) {
+		if !isKnown || l.Next != next || slices.ContainsFunc(t.Key, func(i int) bool { return l.lacks(t.Columns[i].Name) }) {
 			break
 		}
 		h.earlier = append(h.earlier, l)
@@ -69,13 +68,6 @@ func (l Layout) lacks(column string) bool { return !slices.Contains(l.Columns, c
 
 func (h history) isEarlier(def int64) bool {
 	return slices.ContainsFunc(h.earlier, func(l Layout) bool { return l.Def == def })
-}
-
-func namesOf(t *row.Table, columns []int) (names []string) {
-	for _, i := range columns {
-		names = append(names, t.Columns[i].Name)
-	}
-	return names
 }
 
 const presentDef = "(SELECT def FROM main._tidewire_tables WHERE name = ?1)"

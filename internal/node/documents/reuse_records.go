@@ -134,14 +134,9 @@ func (k leftovers) Load(ctx context.Context, places ...keyreuse.Place) ([]stream
 	return entries, err
 }
 
-var recordKinds = []row.Kind{row.Text, row.Int, row.Int, row.Text}
-
-func (k leftovers) recordsWhere(condition string) string {
-	return "SELECT document, version, at, record FROM " + k.table().Name + " WHERE " + condition
-}
-
 func (k leftovers) selectRecords(ctx context.Context, condition string, args ...any) ([]row.Row, error) {
-	return k.table().Read(ctx, recordKinds, k.recordsWhere(condition), args...)
+	sql := "SELECT document, version, at, record FROM " + k.table().Name + " WHERE " + condition
+	return k.table().Read(ctx, []row.Kind{row.Text, row.Int, row.Int, row.Text}, sql, args...)
 }
 
 func entryOf(r row.Row) stream.Entry {

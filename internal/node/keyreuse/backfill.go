@@ -3,9 +3,12 @@ package keyreuse
 import (
 	"context"
 	"errors"
+	"path"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/stream"
 )
 
 // Data that is older than its row guard has no records. Without one, an undo looks like a reuse,
@@ -51,7 +54,7 @@ func (l *Ledger) backfillAll(ctx context.Context, done map[string]bool) error {
 }
 
 func (l *Ledger) backfill(ctx context.Context, rule *followedRule, keeper *Keeper) error {
-	marker := logOfRule("backfilled", rule)
+	marker := logs.RecordPrefix + "backfilled/" + path.Base(rowID{scope: rule.Scope}.logName())
 	if stored, err := loadFrom(ctx, keeper.Store, marker); stored.Data != nil || err != nil {
 		return err
 	}
@@ -64,7 +67,8 @@ func (l *Ledger) backfill(ctx context.Context, rule *followedRule, keeper *Keepe
 		return err
 	}
 	l.opts.Logger.Info("the rows of older data are recorded", "kind", rule.Kind, "pattern", rule.Pattern)
-	return keepLast(ctx, keeper.Store, marker, []byte(rule.Scope))
+	_, err = keeper.Store.Append(ctx, marker, []byte(rule.Scope), stream.AppendOptions{Retain: stream.Retention{Count: 1}, Lasting: true})
+	return err
 }
 
 func (l *Ledger) backfillLog(ctx context.Context, id rowID, keeper *Keeper) error {

@@ -103,15 +103,12 @@ func (r *revision) selectMembers(ctx context.Context, s feed.Snapshot, key []row
 		}
 		projected, _ := project(m.Table, columns)
 		for _, member := range found {
-			all.Hashes = append(all.Hashes, memberHash(i, r.keyOfRow(projected, member)))
+			all.Hashes = append(all.Hashes, digest(fmt.Appendf(nil, "%d %s", i, r.keyOfRow(projected, member))))
 		}
 	}
 	slices.Sort(all.Hashes)
 	return all, nil
 }
-
-// memberHash takes the index of a membership in its basis, and the text of its columns.
-func memberHash(index int, text string) string { return digest(fmt.Appendf(nil, "%d %s", index, text)) }
 
 // assumeNoMembers makes every member count as new, if a row was deleted before its own were read.
 func (r *revision) assumeNoMembers(o *owner) {
@@ -146,35 +143,25 @@ func (l *Ledger) noteMembershipsLocked(tx *feed.Tx, rule *followedRule) {
 				l.unverifyRecordsLocked()
 				return
 			}
-			l.noteMembershipLocked(rule, m, change)
-			if change.Op == feed.Update && change.Old != nil {
-				l.noteMembershipLocked(rule, m, feed.Change{Op: feed.Delete, Table: change.Table, Old: change.Old})
-			}
+			l.noteMembershipLocked(rule, m, change.Table, change.Old)
+			l.noteMembershipLocked(rule, m, change.Table, change.New)
 		}
 	}
 }
 
-func (l *Ledger) noteMembershipLocked(rule *followedRule, m rowcheck.Membership, change feed.Change) {
-	if key, isKnown := l.spellChanged(m.Table, m.Key, change); isKnown {
-		l.noteRegrantLocked(rowID{rule.Scope, key})
-	} else {
-		l.unverifyRecordsLocked() // The row is then read when its data is next written or opened.
-	}
-}
-
-// spellChanged returns the text of some columns of a changed row, if the feed has them all.
-func (l *Ledger) spellChanged(table *row.Table, columns []int, change feed.Change) (text string, isKnown bool) {
-	changed := change.New
-	if change.Op == feed.Delete {
-		changed = change.Old
+// noteMembershipLocked has the row read again that a membership names. changed may be nil.
+func (l *Ledger) noteMembershipLocked(rule *followedRule, m rowcheck.Membership, table *row.Table, changed row.Row) {
+	if changed == nil {
+		return
 	}
 	var texts []string
-	for _, k := range columns {
-		i := change.Table.Column(table.Columns[k].Name)
+	for _, k := range m.Key {
+		i := table.Column(m.Table.Columns[k].Name)
 		if i < 0 || changed[i].Kind() == row.Absent {
-			return "", false
+			l.unverifyRecordsLocked() // The row is then read when its data is next written or opened.
+			return
 		}
-		texts = append(texts, l.opts.Engine.Spell(change.Table.Columns[i].Type, changed[i]))
+		texts = append(texts, l.opts.Engine.Spell(table.Columns[i].Type, changed[i]))
 	}
-	return strings.Join(texts, keySeparator), true
+	l.noteRegrantLocked(rowID{rule.Scope, strings.Join(texts, keySeparator)})
 }

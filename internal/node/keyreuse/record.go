@@ -41,17 +41,6 @@ func isRecordLog(log string) bool {
 	return folder == logs.RecordPrefix
 }
 
-// logOfRule names a log that is about a whole pattern.
-func logOfRule(purpose string, rule *followedRule) string {
-	return logs.RecordPrefix + purpose + "/" + path.Base(rowID{scope: rule.Scope}.logName())
-}
-
-// keepLast replaces the only entry of such a log.
-func keepLast(ctx context.Context, store stream.Store, log string, data []byte) error {
-	_, err := store.Append(ctx, log, data, stream.AppendOptions{Retain: stream.Retention{Count: 1}, Lasting: true})
-	return err
-}
-
 // load prefers the database, where a record outlasts the store.
 func (r *revision) load(ctx context.Context) (storedRecord, error) {
 	if r.keeper.Database != nil {
