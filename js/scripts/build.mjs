@@ -6,6 +6,7 @@
 import { execSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { build } from 'esbuild'
 import { buildId } from './build-id.mjs'
 import { compress } from './compress.mjs'
@@ -29,7 +30,7 @@ const shared = {
 }
 
 rmSync('dist', { recursive: true, force: true })
-const { metafile } = await build({
+const modules = {
   ...shared,
   define: { ...shared.define, TIDEWIRE_PACKAGE: shared.define.TIDEWIRE_BUILD },
   entryPoints: {
@@ -74,14 +75,39 @@ const { metafile } = await build({
   splitting: true,
   format: 'esm',
   metafile: true,
-})
+}
+const web = await build(modules)
 if (process.argv.includes('--bundle')) process.exit()
 
-for (const file of Object.keys(metafile.outputs)) {
+// React Native gets the entries for which package.json has its export condition.
+const { exports } = JSON.parse(readFileSync('package.json', 'utf8'))
+const nativeFiles = Object.values(exports).map((entry) => entry['react-native'])
+const nativePlatform = {
+  name: 'native-platform',
+  setup({ onResolve }) {
+    onResolve({ filter: /\/platform\.js$/ }, ({ path, resolveDir }) => {
+      if (resolve(resolveDir, path) === resolve('src/platform.js')) return { path: resolve('src/native/platform.ts') }
+    })
+  },
+}
+const native = await build({
+  ...modules,
+  entryPoints: Object.fromEntries(Object.entries(modules.entryPoints).filter(([name]) => nativeFiles.includes(`./dist/native/${name}.js`))),
+  outdir: 'dist/native',
+  // Hermes rejects the import.meta that opens the relay, even where it never runs.
+  define: { ...modules.define, TIDEWIRE_ALONE: 'true' },
+  external: [...modules.external, 'react-native', './relay/open.js'],
+  inject: ['src/native/text-decoder.ts'],
+  plugins: [nativePlatform],
+  // Metro does not read the source maps of packages.
+  sourcemap: false,
+})
+
+for (const file of Object.keys({ ...web.metafile.outputs, ...native.metafile.outputs })) {
   if (!file.endsWith('.js')) continue
   // An import for side effects, of which the package has none: bundlers warn about it. The line stays, for the source map.
   writeFileSync(file, readFileSync(file, 'utf8').replace(/^import "[^"]*\/chunk-\w+\.js";$/gm, ''))
-  await compress(file, 'part')
+  if (file in web.metafile.outputs) await compress(file, 'part')
   // Frameworks with server components then know what hooks are for, and explain it.
   if (file.endsWith('/react.js')) writeFileSync(file, `'use client';${readFileSync(file, 'utf8')}`)
 }

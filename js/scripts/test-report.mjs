@@ -6,7 +6,13 @@ import { join, relative } from 'node:path'
 
 const SLOWEST = 10
 const MODULE = 'github.com/tidewire/tidewire'
-const VITEST_SCRIPTS = { 'js-test': 'test', 'js-server': 'test:server', 'js-package': 'test:package', e2e: 'e2e' }
+const VITEST_SCRIPTS = {
+  'js-test': 'test',
+  'js-server': 'test:server',
+  'js-package': 'test:package',
+  'js-native': 'test:native',
+  e2e: 'e2e',
+}
 
 const folder = process.argv[2]
 const read = (name) => (existsSync(join(folder, name)) ? readFileSync(join(folder, name), 'utf8') : '')

@@ -15,6 +15,7 @@ import { resolve } from './ai/post.js'
 import type { Part } from './ai/types.js'
 import { type Client, theClient } from './client.js'
 import { TidewireError } from './error.js'
+import { abortReason } from './platform.js'
 import { sharedStream } from './stream/stream.js'
 import { closeStream } from './stream/stream-http.js'
 import { iterate } from './stream/stream-iterate.js'
@@ -191,12 +192,19 @@ function chunksOf(
   given: Client | undefined,
   name: string,
   outer: AbortSignal | undefined,
-  ended: () => void,
+  onEnd: () => void,
   complete: (chunk: Part) => Part[],
 ): ReadableStream<never> {
   const client = theClient(given)
   const cancelled = new AbortController()
-  const signal = outer ? AbortSignal.any([outer, cancelled.signal]) : cancelled.signal
+  const { signal } = cancelled
+  const abort = () => cancelled.abort(outer?.reason)
+  if (outer?.aborted) abort()
+  outer?.addEventListener('abort', abort)
+  function ended(): void {
+    outer?.removeEventListener('abort', abort)
+    onEnd()
+  }
   const values = iterate(client, sharedStream(client, name), signal)
   signal.addEventListener('abort', () => {
     ended()
@@ -208,10 +216,10 @@ function chunksOf(
         const { done, value } = await values.next()
         // The SDK changes the chunks that it gets, and other readers share these.
         if (!done) {
-          for (const chunk of complete(value as Part)) controller.enqueue(structuredClone(chunk))
+          for (const chunk of complete(value as Part)) controller.enqueue(JSON.parse(JSON.stringify(chunk)))
           return
         }
-        signal.throwIfAborted()
+        if (signal.aborted) throw abortReason(signal)
         if (value === 'client') controller.enqueue({ type: 'abort' })
       } catch (error) {
         ended()

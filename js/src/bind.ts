@@ -18,6 +18,7 @@ import { type PagedState, type PaginateOptions, paginate } from './paginate.js'
 import type { SharedQuery } from './query/query.js'
 import type { QueryState } from './query/state.js'
 import type { ConnectionState } from './socket/state.js'
+import { hasOneUser } from './platform.js'
 import { positionOf, viewOf } from './window.js'
 import { underway } from './write/writing.js'
 
@@ -339,7 +340,7 @@ export interface MutationState {
 export function mutationHook(): Hook<[readonly [(...input: never[]) => MutationRef], ClientOption?], MutationState> {
   let count = 0
   let last: Writing | undefined
-  let there = typeof document !== 'undefined'
+  let there = hasOneUser()
   let write: (...input: never[]) => Writing
 
   const set = (error?: TidewireError) => store._set({ pending: count > 0, error, _run })

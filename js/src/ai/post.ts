@@ -1,5 +1,6 @@
 import { TidewireError } from '../error.js'
 import { encodeJSON } from '../socket/json.js'
+import { withTimeout } from '../socket/timer.js'
 import { DEFAULT_API } from './stored.js'
 import type { Action, Answer } from './types.js'
 
@@ -68,9 +69,10 @@ async function send(options: EndpointOptions, address: string, request: RequestI
   const headers = new Headers(await resolve(options.headers))
   if (request.body) headers.set('Content-Type', 'application/json')
   try {
-    const signal = AbortSignal.timeout(TIMEOUT_MS)
-    const response = await (options.fetch ?? fetch)(address, { ...request, headers, credentials, signal })
-    return { response, text: await response.text() }
+    return await withTimeout(TIMEOUT_MS, async (signal) => {
+      const response = await (options.fetch ?? fetch)(address, { ...request, headers, credentials, signal })
+      return { response, text: await response.text() }
+    })
   } catch (error) {
     throw new TidewireError('CONNECTION_FAILED', { cause: `${address} cannot be reached: ${error}`, retryAfterMs: 0 })
   }

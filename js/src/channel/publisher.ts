@@ -1,6 +1,7 @@
 import type { Connection } from '../socket/connection.js'
 import { TidewireError } from '../error.js'
 import type { PublishedFrame, RefusedFrame } from '../socket/frames.js'
+import { abortReason } from '../platform.js'
 import { randomId } from '../socket/id.js'
 import { checkSize, encodeJSON } from '../socket/json.js'
 import type { Entry } from '../socket/queue.js'
@@ -82,7 +83,7 @@ export function createPublisher(connection: Connection) {
       const { key, echo, signal, id = randomId() } = options
       const { _queue: queue, _stopped: stopped } = connection
       if (stopped) throw stopped
-      if (signal?.aborted) throw signal.reason
+      if (signal?.aborted) throw abortReason(signal)
       encodeJSON(data) // JSON.stringify below would leave out what has no JSON form
       const text = JSON.stringify({ type: 'publish', channel, data, id, key, echo })
       // The server cannot say which message it refuses for its id.
@@ -96,7 +97,7 @@ export function createPublisher(connection: Connection) {
           all.delete(id)
           queue._messages = queue._messages.filter((entry) => entry !== pending)
           pending._timer._clear()
-          reject(signal?.reason) // if it is not settled
+          reject(abortReason(signal)) // if it is not settled
           if (--lane._count) return resume(channel)
           lane._delay._clear()
           lanes.delete(channel)

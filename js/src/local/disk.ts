@@ -137,22 +137,33 @@ function indexed(name: string, lost: () => void): Disk {
 function keyed(storage: OutboxStorage, name: string): Disk {
   // One thing after the other. A program that ends in between has done the first of them.
   let last: Promise<unknown> = Promise.resolve()
+  const keys = async (prefix: string) => [...(await storage.keys())].filter((key) => key.startsWith(prefix))
+  const clear = async (prefix: string) => Promise.all((await keys(prefix)).map((key) => storage.delete(key)))
   return {
     _run(shelf, step) {
       const prefix = `${name} ${shelf} `
-      const keys = async () => [...(await storage.keys())].filter((key) => key.startsWith(prefix))
       const run = async () => {
         const changes: (() => unknown)[] = []
         const result = await step({
           _all: async () => {
-            const all = await Promise.all((await keys()).map(async (key) => [+key.slice(prefix.length), await storage.get(key)] as [never, string]))
+            const all = await Promise.all((await keys(prefix)).map(async (key) => [+key.slice(prefix.length), await storage.get(key)] as [never, string]))
             return all.sort(([a], [b]) => a - b)
           },
           _get: async (key) => storage.get(prefix + key),
           _set: (key, text) => void changes.push(() => (text === undefined ? storage.delete(prefix + key) : storage.set(prefix + key, text))),
-          _clear: () => void changes.push(async () => Promise.all((await keys()).map((key) => storage.delete(key)))),
+          _clear: () => void changes.push(() => clear(prefix)),
         })
-        for (const change of changes) await change()
+        for (const change of changes) {
+          try {
+            await change()
+          } catch (error) {
+            if (shelf !== 'outbox') throw error
+            // The storage may be full, and lists are worth less than writes. Only this change is
+            // repeated, because the earlier ones have taken effect.
+            await clear(`${name} lists `)
+            await change()
+          }
+        }
         return result
       }
       const running = last.then(run)

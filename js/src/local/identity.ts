@@ -3,6 +3,7 @@ import { checksum } from '../query/checksum.js'
 import type { Connection } from '../socket/connection.js'
 import { claimsOf, type Fingerprint, sameIdentity } from '../socket/identity.js'
 import { kept, recalled } from './disk.js'
+import { storageOf } from './storage.js'
 import type { LocalOptions } from './types.js'
 
 /** Who makes a write: the user (empty if anonymous), and the claims that the server reads. */
@@ -63,7 +64,7 @@ export class Identity {
   }
 
   async #load(loaded: () => void): Promise<void> {
-    const author = parse(await this.#options.storage?.get(this.#key))
+    const author = parse(await storageOf(this.#options)?.get(this.#key))
     if (!author || this.#confirmedPerson || this.#connection._person !== this.#firstPerson) return
     this._last = author
     loaded()
@@ -135,7 +136,7 @@ export class Identity {
     const text = author?.user ? JSON.stringify(author) : undefined
     tolerant(() => (text ? sessionStorage.setItem(key, text) : sessionStorage.removeItem(key)))
     if (kept(key, text)) return
-    const { storage } = this.#options
+    const storage = storageOf(this.#options)
     Promise.resolve(tolerant(() => (text ? storage?.set(key, text) : storage?.delete(key)))).catch(() => {})
   }
 }

@@ -28,6 +28,7 @@ import { createOutbox } from './outbox.js'
 import { isPending } from './pending-rows.js'
 import { preload } from './preload.js'
 import type { Columns, RecordRef } from '../write/tx.js'
+import { checkStorage } from './storage.js'
 import type { Local, LocalOptions, OutboxView, RecordState } from './types.js'
 
 export type { DeclaredStep, DeclaredWrite } from '../write/declared.js'
@@ -35,8 +36,13 @@ export type { FailedItem, InstantOptions, LocalOptions, OutboxView, PendingItem,
 export type { Before, Columns, Conflict, RecordId, RecordRef, Tx } from '../write/tx.js'
 export type { FailedWrite, OutboxStorage, Write } from './write.js'
 
+function localOption(options: LocalOptions = {}): LocalOption {
+  checkStorage(options.storage)
+  return (client) => createLocal(client, options, createOutbox)
+}
+
 /** Makes the option `local` of `createClient`. */
-export const local = /* @__PURE__ */ Object.assign((options: LocalOptions = {}): LocalOption => (client) => createLocal(client, options, createOutbox), {
+export const local = /* @__PURE__ */ Object.assign(localOption, {
   /** A primary key for a new record, where the table takes one from the client: a UUIDv7. */
   id: newId,
   /**

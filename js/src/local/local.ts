@@ -1,6 +1,7 @@
 import type { LinkedClient } from '../client.js'
 import type { Observable } from '../held/observable.js'
 import type { MutationRef } from '../mutation.js'
+import { IS_NATIVE, isHidden, onLeave } from '../platform.js'
 import { WITHDRAWN } from '../query/list.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
 import type { QueryState } from '../query/state.js'
@@ -30,6 +31,7 @@ import { Queue } from './queue.js'
 import { Records } from './records.js'
 import { Sender } from './sender.js'
 import { withoutSiblings } from './siblings.js'
+import { storageOf } from './storage.js'
 import { Ticket } from './ticket.js'
 import type { Local, LocalOptions, RecordState, Update } from './types.js'
 import { UndoStack } from './undo.js'
@@ -80,7 +82,15 @@ class LocalClient implements Local {
       this.#queue._sync(true)
       this.#queue._outbox?.wake()
     })
-    this.#identity = new Identity(client, options, () => this.#restore())
+    this.#identity = new Identity(client, options, () => {
+      if (IS_NATIVE && this.#queue._assigned) {
+        // The option `user` has named the author before storage responded. Stored results and new
+        // writes also need that user's last claims.
+        const author = this.#identity._assume(true)
+        if (author?.identity) this.#assign(author)
+      }
+      this.#restore()
+    })
     this.#overlay = new Overlay(client, this.#definitions, !!options.markPending)
     this._store = this.#overlay._store
     this._shown = this.#overlay._updates
@@ -308,11 +318,11 @@ class LocalClient implements Local {
       this.#network = error?.code === 'CONNECTION_LOST' || error?.code === 'DRAINING' ? 'lost' : 'down'
       this.#overlay._refresh(() => this.#restore())
     })
-    if (!globalThis.document) return
-    addEventListener('pagehide', () => {
+    onLeave(() => {
       if (!this.#queue._hasUnassigned) return
       this.#assume(true)
-      this.#queue._outbox?.leave()
+      // A page has no time for its storage, but an application in the background does.
+      if (!IS_NATIVE) this.#queue._outbox?.leave()
     })
   }
 
@@ -321,13 +331,17 @@ class LocalClient implements Local {
     const { user, storage, persist } = this.#options
     // A server that renders pages has no storage.
     if ((user && (storage ?? globalThis.indexedDB)) || this.#queue._hasUnassigned) this.#assume()
+    // A device stores no last author for an anonymous client.
+    if (IS_NATIVE && storage && this.#client._options.token === undefined) this.#assume()
     const last = this.#identity._last
     if (!last || this.#queue._outbox || !(persist || this.#offline)) return
     if (!user || (this.#identity._declared() ?? last.user) === last.user) this.#open(last)
   }
 
   #assume(offline = this.#offline): void {
-    const author = !this.#queue._assigned && this.#identity._assume(offline)
+    // In the background, the system may end an application without another notice.
+    const cannotWait = offline || (IS_NATIVE && isHidden())
+    const author = !this.#queue._assigned && this.#identity._assume(cannotWait)
     if (author) this.#assign(author)
   }
 
@@ -337,7 +351,7 @@ class LocalClient implements Local {
       if (previous && previous.user !== author.user) this.#close()
       else if (!sameIdentity(previous?.identity, author.identity)) this.#clearView()
       this.#open(author)
-      this.#persistence._save(globalThis.document?.visibilityState === 'hidden')
+      this.#persistence._save(isHidden())
       this.#queue._assign(author)
     })
   }
@@ -346,7 +360,7 @@ class LocalClient implements Local {
     this.#overlay._user = author.user
     this.#persistence._open(author)
     if (this.#queue._outbox) return
-    const { storage } = this.#options
+    const storage = storageOf(this.#options)
     const outbox = this.#createOutbox({
       user: author.user,
       server: String(this.#client._options.url),

@@ -284,10 +284,12 @@ export async function changed(shelf: Shelf<number>, { _rows: known, _life }: Kno
 
   const rows = change(before)
   const same = new Set(before.filter(({ key }) => ids.has(key)))
-  const changes = rows.filter((row) => !same.has(row)).map((row) => [ids.get(row.key) ?? ++last, row] as const)
-  // The last first, for storage without transactions: what an answer changes in the writes that
-  // wait is there before the answer.
-  for (const [id, row] of changes.reverse()) shelf._set(id, textOf(row))
+  const changes = rows.filter((row) => !same.has(row))
+  // The order is for storage without transactions. New rows go in their order, so that no write
+  // survives without the earlier ones. Of the others the last goes first: what an answer changes
+  // in the writes that wait is there before the answer.
+  for (const row of changes) if (!ids.has(row.key)) shelf._set(++last, textOf(row))
+  for (const row of changes.reverse()) if (ids.has(row.key)) shelf._set(ids.get(row.key) as number, textOf(row))
   for (const { key } of rows) ids.delete(key)
   for (const id of ids.values()) shelf._set(id)
   return { _rows: rows, _life: life, _news: changes.length + ids.size > 0 }

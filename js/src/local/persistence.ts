@@ -1,4 +1,5 @@
 import type { LinkedClient } from '../client.js'
+import { isHidden, onLeave, onVisibilityChange } from '../platform.js'
 import type { List } from '../query/list.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
 import { sameIdentity } from '../socket/identity.js'
@@ -8,6 +9,7 @@ import type { Author } from './identity.js'
 import type { Keeper } from './keeper.js'
 import type { News } from './news.js'
 import type { Overlay } from './overlay.js'
+import { storageOf } from './storage.js'
 import type { CachedList } from './stored-list.js'
 import { MAX_AGE_MS, StoredLists } from './stored-lists.js'
 import type { LocalOptions } from './types.js'
@@ -45,11 +47,10 @@ export class Persistence {
     this.#client = client
     this.#options = options
     this.#key = `tidewire ${client._options.url}`
-    const page = globalThis.document as Document | undefined
-    if (!options.persist || !page) return
-    page.addEventListener('visibilitychange', () => this._save(page.visibilityState === 'hidden'))
+    if (!options.persist) return
+    onVisibilityChange(() => this._save(isHidden()))
     // A tab that closes in the background has been hidden all along.
-    addEventListener('pagehide', () => this.#lists?._leave())
+    onLeave(() => this.#lists?._leave())
   }
 
   /** Shows an author's results from now on. `_clear` must come before another user. */
@@ -61,7 +62,8 @@ export class Persistence {
     if (!sameIdentity(previous?.identity, author.identity)) {
       for (const query of queriesOf(this.#client)) if (query._waiting) query._forget()
     }
-    const { persist, storage } = this.#options
+    const { persist } = this.#options
+    const storage = storageOf(this.#options)
     const [user, at = 0, ...lists] = (persist ? recalled(this.#key) : []) as Handover
     this.#lists ??= new StoredLists({ user: author.user, server: String(this.#client._options.url), storage })
     const revision = lists.find((entry) => typeof entry === 'string')

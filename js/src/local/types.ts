@@ -8,7 +8,7 @@ import type { Answer } from '../write/request.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { Steps } from './steps.js'
 import type { Prediction, Store } from './store.js'
-import type { FailedWrite, OutboxState, OutboxStorage, Write } from './write.js'
+import type { FailedWrite, ItemStorage, OutboxState, OutboxStorage, Write } from './write.js'
 
 /** Options of `instant`. */
 export interface InstantOptions {
@@ -41,8 +41,8 @@ export interface LocalOptions {
    * once the server has responded, even if its values are the same. Default: no row is marked.
    */
   readonly markPending?: boolean | undefined
-  /** Where unsent writes are kept if there is no IndexedDB, as in React Native. */
-  readonly storage?: OutboxStorage | undefined
+  /** Keeps writes and results where there is no IndexedDB: in React Native, `AsyncStorage`. */
+  readonly storage?: OutboxStorage | ItemStorage | undefined
   /**
    * The user, as the server will name them, if the application knows that without a network.
    * Default: writes made offline belong to the last user of this device.

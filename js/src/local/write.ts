@@ -90,15 +90,20 @@ export interface Retry {
 
 type Maybe<T> = T | Promise<T>
 
-/**
- * A store of texts by key, where there is no IndexedDB: `AsyncStorage` of React Native fits with
- * other names. It belongs to one process.
- */
+/** A store of texts by key, where there is no IndexedDB. It belongs to one process. */
 export interface OutboxStorage {
   get(key: string): Maybe<string | null | undefined>
   set(key: string, value: string): Maybe<unknown>
   delete(key: string): Maybe<unknown>
   keys(): Maybe<Iterable<string>>
+}
+
+/** An {@link OutboxStorage} with the method names of React Native's `AsyncStorage`. */
+export interface ItemStorage {
+  getItem(key: string): Maybe<string | null | undefined>
+  setItem(key: string, value: string): Maybe<unknown>
+  removeItem(key: string): Maybe<unknown>
+  getAllKeys(): Maybe<Iterable<string>>
 }
 
 export interface OutboxOptions {

@@ -1,3 +1,4 @@
+import { IS_NATIVE } from '../platform.js'
 import { createBackoff, type BackoffOptions } from './backoff.js'
 import { TidewireError } from '../error.js'
 import type { withFallback } from '../fallback/race.js'
@@ -145,6 +146,8 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     const { url, WebSocket = globalThis.WebSocket } = options
     // Not every browser resolves the address by itself, and not every URL leaves one as it is.
     const address = /^\w+:/.test(url as string) ? url : new URL(url, globalThis.location?.href)
+    // The URL of React Native accepts a relative address without a base.
+    if (IS_NATIVE && !/^\w+:/.test(String(address))) throw new TypeError(`Invalid URL: ${url} is not absolute`)
     return new (Socket ?? WebSocket)(String(address).replace(/^http/, 'ws'), [...subprotocols(token), ...login._protocols(token)])
   }
 

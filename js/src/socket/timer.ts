@@ -33,3 +33,14 @@ export function createTimer() {
 }
 
 export type Timer = ReturnType<typeof createTimer>
+
+/** Calls run with a signal that aborts after ms. React Native has no `AbortSignal.timeout`. */
+export async function withTimeout<T>(ms: number, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const limit = new AbortController()
+  const timer = setTimeout(() => limit.abort(new Error('no response in time')), ms)
+  try {
+    return await run(limit.signal)
+  } finally {
+    clearTimeout(timer)
+  }
+}

@@ -1,14 +1,17 @@
 /** A client's requests to the address of a durable stream. */
 import type { LinkedClient } from '../client.js'
 import { TidewireError } from '../error.js'
+import { withTimeout } from '../socket/timer.js'
 import { type Problem, requireUser } from '../write/request.js'
 
 const STOP_MS = 40_000
 
 /** The address of a stream on the client's own server. */
-export function addressOf(client: LinkedClient, name: string): URL {
+export function addressOf(client: LinkedClient, name: string): string {
   const socket = String(client._options.url).replace(/^ws/, 'http')
-  return new URL(`durable-streams/${encodeURIComponent(name)}`, new URL(socket, globalThis.location?.href))
+  // The URL of React Native appends a relative path, and does not replace the last segment.
+  const absolute = /^\w+:/.test(socket) ? socket : new URL(socket, globalThis.location?.href).href
+  return absolute.replace(/[^/?#]*([?#].*)?$/, `durable-streams/${encodeURIComponent(name)}`)
 }
 
 export const temporary = (cause: unknown) =>
@@ -35,9 +38,12 @@ export function errorOf(client: LinkedClient, token: string | undefined, problem
 }
 
 /** Closes a stream for everybody. It succeeds also if the stream is closed already. */
-export async function closeStream(client: LinkedClient, name: string): Promise<void> {
+export function closeStream(client: LinkedClient, name: string): Promise<void> {
+  return withTimeout(STOP_MS, (signal) => closeWithRetries(client, name, signal))
+}
+
+async function closeWithRetries(client: LinkedClient, name: string, signal: AbortSignal): Promise<void> {
   const { _connection: connection } = client._link
-  const signal = AbortSignal.timeout(STOP_MS)
   const backoff = connection._newBackoff()
   for (;;) {
     try {

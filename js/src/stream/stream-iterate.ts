@@ -1,6 +1,7 @@
 import type { LinkedClient } from '../client.js'
 import { TidewireError } from '../error.js'
 import type { Observable } from '../held/observable.js'
+import { abortReason } from '../platform.js'
 import type { ClosedBy, StreamState } from './types.js'
 
 type SharedStream = Observable<StreamState> & { readonly _resets: number }
@@ -27,7 +28,7 @@ export async function* iterate(
   try {
     for (let next = 0; ; ) {
       const { values, closedBy, error } = stream.getSnapshot()
-      signal?.throwIfAborted()
+      if (signal?.aborted) throw abortReason(signal)
       if (stream._resets !== resets) throw new TidewireError('SIGNED_OUT')
       if (error) throw error
       if (next < values.length) yield values[next++]

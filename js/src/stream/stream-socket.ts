@@ -33,11 +33,10 @@ export async function followSocket(
   if (cursor._parts) throw gap()
   const token = await tokenOf(client)
   if (signal.aborted) return
-  const address = addressOf(client, name)
   const offset = cursor._at ? `${String(cursor._at / PARTS).padStart(16, '0')}_${cursor._epoch}` : '-1'
-  address.search = String(new URLSearchParams({ offset }))
+  const address = `${addressOf(client, name)}?offset=${encodeURIComponent(offset)}`
   const Socket = client._options.WebSocket ?? WebSocket
-  const socket = new Socket(address.href.replace(/^http/, 'ws'), subprotocols(token))
+  const socket = new Socket(address.replace(/^http/, 'ws'), subprotocols(token))
   socket.binaryType = 'arraybuffer'
   const silence = createTimer()
   try {

@@ -1,6 +1,7 @@
 /** One attempt at a write through its mutation's `send` function. */
 import { TidewireError } from '../error.js'
 import type { MutationRef } from '../mutation.js'
+import { isResponse } from '../platform.js'
 import { canonical, checksum } from '../query/checksum.js'
 import type { Connection } from '../socket/connection.js'
 import { type Attempt, bounded, isOutage, readEndpoint, requireUser } from './request.js'
@@ -128,7 +129,7 @@ async function run(call: Call): Promise<Attempt> {
   let attempt: Attempt
   try {
     const result = await marker.tidewireSend(() => send?.(call._input, context))
-    attempt = result instanceof Response ? await readEndpoint(result) : { done: { result } }
+    attempt = isResponse(result) ? await readEndpoint(result) : { done: { result } }
   } catch (error) {
     attempt = inner._rejections.has(error) ? { no: error as TidewireError } : classifyThrown(call, error)
   }
