@@ -36,7 +36,7 @@ GO_STEPS = go-test go-race go-neighbours go-faults go-long-race go-long-go go-lo
 .PHONY: ci lint test race neighbours browser faults check format compat docs web fresh build clean
 .PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps binary peers nats-server
 .PHONY: go-lint go-api go-cross go-matrix $(GO_STEPS)
-.PHONY: js-build js-bundle js-lint js-test js-server js-package e2e
+.PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e
 .PHONY: demo tracker workspace bench speed compare fuzz long soak matrix vuln release release-test
 
 JS_MODULES  = js/node_modules/.installed
@@ -63,7 +63,7 @@ race:
 neighbours:
 	@scripts/stage $@ race-deps server-deps orm-deps nats-server binary go-test go-neighbours
 browser:
-	@scripts/stage $@ server-deps browser-deps nats-server binary peers js-build js-package e2e
+	@scripts/stage $@ server-deps browser-deps nats-server binary peers js-build js-package js-native e2e
 faults:
 	@scripts/stage $@ server-deps nats-server binary go-test go-faults
 
@@ -150,7 +150,7 @@ go-race go-neighbours go-long-race: export GORACE = atexit_sleep_ms=0
 $(GO_STEPS):
 	@$(GO) run ./scripts/gotest $(@:go-%=%) $(or $(RUN_DIR),$(error $@ is a step: run make $(@:go-%=%)))
 
-js-lint js-test js-server js-package e2e: export NO_COLOR = 1
+js-lint js-test js-server js-package js-native e2e: export NO_COLOR = 1
 
 js-lint: $(ALL_MODULES) $(if $(RUN_DIR),,js-build)
 	cd js && $(NPM) run --silent lint:built
@@ -165,6 +165,10 @@ js-server: $(JS_MODULES)
 # The suites of the framework bindings, against the files of the packed tarball.
 js-package: $(if $(RUN_DIR),,js-build)
 	cd js && $(NPM) run --silent test:package $(VITEST_REPORT)
+
+# The packed tarball through Metro and hermesc, with React Native's globals. It installs them itself.
+js-native: $(JS_MODULES)
+	cd js && $(NPM) run --silent test:native $(VITEST_REPORT)
 
 # The committed web files are what the sources build to.
 web: $(JS_MODULES)
@@ -209,7 +213,7 @@ long-faults:
 long-js:
 	@scripts/stage $@ long-deps nats-server binary js-build js-test js-server
 long-browser:
-	@scripts/stage $@ long-deps nats-server binary peers centrifuge js-build e2e
+	@scripts/stage $@ long-deps nats-server binary peers centrifuge js-build js-native e2e
 long-cross:
 	@scripts/stage $@ go-cross
 matrix:

@@ -27,7 +27,7 @@ export const config = defineConfig({
   resolve: { alias: [{ find: /^tidewire$/, replacement: fileURLToPath(new URL('src/index.ts', import.meta.url)) }] },
   test: {
     include: ['e2e/**/*.test.ts'],
-    exclude: [...configDefaults.exclude, ...(everything ? [] : LONG_ONLY), ...elsewhere, ...skipped],
+    exclude: [...configDefaults.exclude, 'e2e/native/**', ...(everything ? [] : LONG_ONLY), ...elsewhere, ...skipped],
     passWithNoTests: skipped.length > 0,
     globalSetup: ['test/seed.ts', 'e2e/setup.ts', 'e2e/setup-browser.ts'],
     setupFiles: ['e2e/each-file.ts'],

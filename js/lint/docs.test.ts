@@ -46,6 +46,12 @@ export declare function after(work: Promise<unknown>): void
 export declare function memberOf(request: Request, chat: string): Promise<string | undefined>
 `
 
+/** The packages of the guide to React Native. e2e/native/expo.test.ts checks with the real ones. */
+const NATIVE = `
+declare module '@react-native-async-storage/async-storage'
+declare module 'expo-secure-store'
+`
+
 /**
  * The examples in TypeScript of the README and of the pages in docs, by their name as a file. The
  * names are in e2e, from where all packages can be imported.
@@ -64,6 +70,7 @@ function examples(): Map<string, string> {
   found.set(`${root}/js/e2e/teams.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/tutorial.gen.ts.txt`, 'utf8'))
   found.set(`${root}/js/e2e/src/teams.gen.ts`, "export * from '../teams.gen.js'")
   found.set(`${root}/js/e2e/chat-app.ts`, CHAT_APP)
+  found.set(`${root}/js/e2e/docs.native.d.ts`, NATIVE)
   // The first two of the package are a whole program.
   const guide = readFileSync(`${root}/js/README.md`, 'utf8')
   found.set(`${root}/js/e2e/tidewire.ts`, /^```ts\n(.*?)^```$/ms.exec(guide)?.[1] ?? '')

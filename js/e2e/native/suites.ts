@@ -1,0 +1,20 @@
+// Gives a unit suite the entries of Metro's bundle in place of the sources.
+import { vi } from 'vitest'
+import { generator } from '../../test/random.js'
+import { testSeed } from '../../test/seed.js'
+import { runBundle } from './bundle.js'
+
+const AppState = { currentState: 'active', addEventListener: () => ({ remove() {} }) }
+const globals = { provided: { 'react-native': { AppState } } }
+const load = runBundle(globals)
+
+// The suites replace or compare these globals, so the bundle must see the test's current ones.
+const TIME = ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'queueMicrotask', 'Date', 'performance']
+for (const name of [...TIME, 'fetch', 'console', 'Math', 'Error', 'localStorage']) {
+  Object.defineProperty(globals, name, { get: () => Reflect.get(globalThis, name) })
+}
+Math.random = generator(testSeed())
+
+vi.doMock('../../src/index.js', () => load('tidewire'))
+vi.doMock('../../src/ai.js', () => load('tidewire/ai'))
+vi.doMock('../../src/local/index.js', () => load('tidewire/local'))
