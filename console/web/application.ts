@@ -5,7 +5,7 @@ import { showFindings } from './findings.js'
 import { showRejections } from './rejections.js'
 import { recall, remember } from './remembered.js'
 import { createClient } from './tidewire.js'
-import { onUserChange, showUser, userToken } from './user.js'
+import { hasChosenUser, onUserChange, showUser, userToken } from './user.js'
 import { showStatus, type View } from './view.js'
 import { viewChannel } from './view-channel.js'
 import { viewDocument } from './view-document.js'
@@ -108,6 +108,13 @@ function showHeader(declaration: Declaration): void {
   else if (labels.length) form.append(make('button', '', 'Show'))
 }
 
+/** Returns what to do first, if a visitor who has chosen no user would only see a rejection. */
+function adviceBefore({ guard, kind }: Declaration): string | undefined {
+  if (hasChosenUser() || guard === 'public' || guard === 'true') return undefined
+  if (guard === 'false') return `This ${kind} is closed. Change its guard to authenticated, then enter a user id above.`
+  return `Enter a user id under “View as” to see this ${kind} as that user.`
+}
+
 /**
  * Opens the selected declaration as the chosen user, on a connection of its own. A mutation runs
  * only when its form is submitted.
@@ -121,6 +128,11 @@ function open(cause?: 'submitted'): void {
   if (!selected) return
   if (selected.kind === 'mutation' && !cause) {
     body.append(make('p', 'note', 'Run writes to your database as this user, if the rules allow it.'))
+    return
+  }
+  const advice = cause ? undefined : adviceBefore(selected)
+  if (advice) {
+    body.append(make('p', 'note', advice))
     return
   }
   const fields = Array.from(form.querySelectorAll('input'))

@@ -9,6 +9,10 @@ const note = byId('user-note', HTMLElement)
 idField.value = recall('user')
 claimsField.value = recall('claims')
 let user = { id: idField.value, claims: claimsField.value }
+let submitted = false
+
+/** Whether a user has been chosen. Submitting an empty id chooses an anonymous one. */
+export const hasChosenUser = (): boolean => submitted || user.id !== ''
 
 function problemOf({ id, claims }: typeof user): string | undefined {
   if (!claims) return undefined
@@ -55,6 +59,7 @@ export function onUserChange(listener: () => void): void {
       return
     }
     user = next
+    submitted = true
     remember('user', user.id)
     remember('claims', user.claims)
     listener()
