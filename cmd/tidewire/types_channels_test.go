@@ -32,7 +32,7 @@ queries:
 func TestTypesDefineChannelsWithoutADatabase(t *testing.T) {
 	t.Parallel()
 	out := mustRun(t, "types", "-c", writeConfig(t, "channels: [{pattern: 'room.{id}', guard: public}]"))
-	const want = "import { defineChannel } from 'tidewire'\n\nexport const roomChannel = defineChannel('room.{id}')\n"
+	const want = "import { defineChannel } from 'tidewire'\n\nexport const roomChannel = /* @__PURE__ */ defineChannel('room.{id}')\n"
 	if !strings.HasSuffix(out, want) {
 		t.Errorf("types = %q, want it to end in %q", out, want)
 	}

@@ -9,6 +9,8 @@ type edition int
 
 const (
 	present edition = iota
+	// unannotated, of dc46299f, does not mark its definitions as pure.
+	unannotated
 	// wholeResponses, of bb17bb23, has no optional columns in responses, and no fingerprints.
 	wholeResponses
 	// looseInputs, of 084b307f, uses no types of the package, and has no streams or documents.
@@ -18,6 +20,14 @@ const (
 	// withoutRecords, of c5631c8, has no entities, temporary keys or results.
 	withoutRecords
 )
+
+// export returns the start of a definition. Its annotation lets a bundler drop an unused one.
+func (t *typeModel) export(id string) string {
+	if t.edition >= unannotated {
+		return "export const " + id + " ="
+	}
+	return "export const " + id + " = /* @__PURE__ */"
+}
 
 // describedBy reports whether a file is the model's module in some edition.
 func (t *typeModel) describedBy(file []byte) (bool, error) {
@@ -40,6 +50,9 @@ func (t *typeModel) describedBy(file []byte) (bool, error) {
 // existedIn reports whether the release of an edition had the options and the kinds of mutations
 // that the model uses.
 func (t *typeModel) existedIn(e edition) bool {
+	if e == unannotated {
+		return true
+	}
 	for _, m := range t.Mutations {
 		if len(m.Input)+len(m.Webhooks) > 0 {
 			return false

@@ -27,7 +27,7 @@ type definition struct {
 
 var (
 	interfaceLines = regexp.MustCompile(`(?m)^export interface (\S+) \{\n((?:  .*\n)*)\}`)
-	definitionLine = regexp.MustCompile(`(?m)^export const \S+ = define(Query|Mutation|Channel|Stream|Document)_*(.*)\)$`)
+	definitionLine = regexp.MustCompile(`(?m)^export const \S+ = (?:/\* @__PURE__ \*/ )?define(Query|Mutation|Channel|Stream|Document)_*(.*)\)$`)
 )
 
 func parseModule(file []byte) module {

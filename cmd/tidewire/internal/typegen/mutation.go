@@ -20,7 +20,7 @@ func (t *typeModel) writeMutation(b *bytes.Buffer, m server.DeclaredMutation) {
 	var types, options string
 	switch {
 	case t.edition >= looseInputs && m.Write == nil:
-		fmt.Fprintf(b, "\nexport const %s = defineMutation(%s)\n", identifier(m.Name), quoted(m.Name))
+		fmt.Fprintf(b, "\n%s defineMutation(%s)\n", t.export(identifier(m.Name)), quoted(m.Name))
 		return
 	case t.edition >= withoutRecords:
 		types = t.mutationInput(m, rules) + ", null"
@@ -39,7 +39,7 @@ func (t *typeModel) writeMutation(b *bytes.Buffer, m server.DeclaredMutation) {
 	if m.Write != nil || rules != nil {
 		options = t.predictionOf(m, t.writes[m.Name])
 	}
-	fmt.Fprintf(b, "\nexport const %s = defineMutation<%s>(%s%s)\n", identifier(m.Name), types, quoted(m.Name), options)
+	fmt.Fprintf(b, "\n%s defineMutation<%s>(%s%s)\n", t.export(identifier(m.Name)), types, quoted(m.Name), options)
 }
 
 // writeMutationTypes declares the interface that an application augments, and the list of the
