@@ -8,7 +8,7 @@ export interface AuthorRecord {
   readonly id: string
   readonly name: string
 }
-export const authorRecord = defineEntity<AuthorRecord>('author')
+export const authorRecord = /* @__PURE__ */ defineEntity<AuthorRecord>('author')
 
 /** A record of conversation. */
 export interface ConversationRecord {
@@ -17,7 +17,7 @@ export interface ConversationRecord {
   readonly title: string
   readonly created_at: string
 }
-export const conversationRecord = defineEntity<ConversationRecord>('conversation')
+export const conversationRecord = /* @__PURE__ */ defineEntity<ConversationRecord>('conversation')
 
 /** A record of invitation. */
 export interface InvitationRecord {
@@ -25,14 +25,14 @@ export interface InvitationRecord {
   readonly organization_id: string
   readonly email: string
 }
-export const invitationRecord = defineEntity<InvitationRecord>('invitation')
+export const invitationRecord = /* @__PURE__ */ defineEntity<InvitationRecord>('invitation')
 
 /** A record of invitingWorkspace. */
 export interface InvitingWorkspaceRecord {
   readonly id: string
   readonly name: string
 }
-export const invitingWorkspaceRecord = defineEntity<InvitingWorkspaceRecord>('invitingWorkspace')
+export const invitingWorkspaceRecord = /* @__PURE__ */ defineEntity<InvitingWorkspaceRecord>('invitingWorkspace')
 
 /** A record of link. */
 export interface LinkRecord {
@@ -40,7 +40,7 @@ export interface LinkRecord {
   readonly conversation_id: string
   readonly expires_at: string
 }
-export const linkRecord = defineEntity<LinkRecord>('link')
+export const linkRecord = /* @__PURE__ */ defineEntity<LinkRecord>('link')
 
 /** A record of marker. */
 export interface MarkerRecord {
@@ -48,7 +48,7 @@ export interface MarkerRecord {
   readonly user_id: string
   readonly seen: string
 }
-export const markerRecord = defineEntity<MarkerRecord>('marker')
+export const markerRecord = /* @__PURE__ */ defineEntity<MarkerRecord>('marker')
 
 /** A record of member. */
 export interface MemberRecord {
@@ -58,7 +58,7 @@ export interface MemberRecord {
   readonly role: string
   readonly created_at: string
 }
-export const memberRecord = defineEntity<MemberRecord>('member')
+export const memberRecord = /* @__PURE__ */ defineEntity<MemberRecord>('member')
 
 /** A record of message. */
 export interface MessageRecord {
@@ -74,7 +74,7 @@ export interface MessageRecord {
   readonly claim: string | null
   readonly version: number | null
 }
-export const messageRecord = defineEntity<MessageRecord>('message')
+export const messageRecord = /* @__PURE__ */ defineEntity<MessageRecord>('message')
 
 /** A record of user. */
 export interface UserRecord {
@@ -82,7 +82,7 @@ export interface UserRecord {
   readonly name: string
   readonly email: string
 }
-export const userRecord = defineEntity<UserRecord>('user')
+export const userRecord = /* @__PURE__ */ defineEntity<UserRecord>('user')
 
 /** A record of version. */
 export interface VersionRecord {
@@ -91,7 +91,7 @@ export interface VersionRecord {
   readonly label: string
   readonly created_at: string
 }
-export const versionRecord = defineEntity<VersionRecord>('version')
+export const versionRecord = /* @__PURE__ */ defineEntity<VersionRecord>('version')
 
 /** A record of visit. */
 export interface VisitRecord {
@@ -99,14 +99,14 @@ export interface VisitRecord {
   readonly online: boolean
   readonly at: string
 }
-export const visitRecord = defineEntity<VisitRecord>('visit')
+export const visitRecord = /* @__PURE__ */ defineEntity<VisitRecord>('visit')
 
 /** A record of workspace. */
 export interface WorkspaceRecord {
   readonly id: string
   readonly name: string
 }
-export const workspaceRecord = defineEntity<WorkspaceRecord>('workspace')
+export const workspaceRecord = /* @__PURE__ */ defineEntity<WorkspaceRecord>('workspace')
 
 /** The records that an optimistic update can change. */
 export interface Entities {
@@ -130,7 +130,7 @@ export interface WorkspacesRow {
   readonly name: string
   readonly conversations: ReadonlyArray<{ readonly id: string; readonly organization_id: string; readonly title: string; readonly created_at: string; readonly unread: number }>
 }
-export const workspaces = defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { fingerprint: '907874891c77', shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","id":"5214897c6d45","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at","unread"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"organization_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"parent.id"},{"op":"or","args":[{"op":"const","value":true},{"op":"const","value":true}]}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50,"include":{"unread":{"kind":"count","id":"ffbbe507234d","counted":{"of":"message","key":["id"],"on":{"chat":"id"},"where":{"engine":"postgresql","columns":{"author":{"type":"text"},"chat":{"type":"uuid"},"created_at":{"type":"timestamptz"}},"where":{"op":"and","args":[{"op":"=","column":"chat","param":"parent.id"},{"op":"and","args":[{"op":"\u003c\u003e","column":"author","param":"actor.id"},{"op":"not set","exact":false}]}]}}}}}}}}, template: {"fingerprint":"c70acb3a68a3"} })
+export const workspaces = /* @__PURE__ */ defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { fingerprint: '907874891c77', shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","id":"5214897c6d45","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at","unread"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"organization_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"parent.id"},{"op":"or","args":[{"op":"const","value":true},{"op":"const","value":true}]}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50,"include":{"unread":{"kind":"count","id":"ffbbe507234d","counted":{"of":"message","key":["id"],"on":{"chat":"id"},"where":{"engine":"postgresql","columns":{"author":{"type":"text"},"chat":{"type":"uuid"},"created_at":{"type":"timestamptz"}},"where":{"op":"and","args":[{"op":"=","column":"chat","param":"parent.id"},{"op":"and","args":[{"op":"\u003c\u003e","column":"author","param":"actor.id"},{"op":"not set","exact":false}]}]}}}}}}}}, template: {"fingerprint":"c70acb3a68a3"} })
 
 /** A row of conversation. */
 export interface ConversationRow {
@@ -139,7 +139,7 @@ export interface ConversationRow {
   readonly title: string
   readonly created_at: string
 }
-export const conversation = defineQuery<{ id: string }, ConversationRow>('conversation', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"}},"where":{"op":"=","column":"id","param":"id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"id":null}}, template: {"fingerprint":"ce99e25870a0"} })
+export const conversation = /* @__PURE__ */ defineQuery<{ id: string }, ConversationRow>('conversation', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"}},"where":{"op":"=","column":"id","param":"id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"id":null}}, template: {"fingerprint":"ce99e25870a0"} })
 
 /** A row of messages. */
 export interface MessagesRow {
@@ -156,7 +156,7 @@ export interface MessagesRow {
   readonly version: number | null
   readonly user: { readonly id: string; readonly name: string } | null
 }
-export const messages = defineQuery<{ conversation: string; limit?: number; from?: object; reverse?: boolean }, MessagesRow>('messages', { fingerprint: '945a0ff96ed2', shape: {"of":"message","key":["id"],"columns":["id","chat","author","created_at","body","message","position","status","stream","claim","version","user"],"where":{"engine":"postgresql","columns":{"chat":{"type":"uuid"}},"where":{"op":"=","column":"chat","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"created_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"created_at","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":51,"page":{"size":50,"max":800},"params":{"conversation":null},"include":{"user":{"kind":"one","id":"a1079c2fdd38","on":{"id":"author"},"of":"author","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}, template: {"fingerprint":"fc81117acde2"} })
+export const messages = /* @__PURE__ */ defineQuery<{ conversation: string; limit?: number; from?: object; reverse?: boolean }, MessagesRow>('messages', { fingerprint: '945a0ff96ed2', shape: {"of":"message","key":["id"],"columns":["id","chat","author","created_at","body","message","position","status","stream","claim","version","user"],"where":{"engine":"postgresql","columns":{"chat":{"type":"uuid"}},"where":{"op":"=","column":"chat","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"created_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"created_at","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":51,"page":{"size":50,"max":800},"params":{"conversation":null},"include":{"user":{"kind":"one","id":"a1079c2fdd38","on":{"id":"author"},"of":"author","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}, template: {"fingerprint":"fc81117acde2"} })
 
 /** A row of versions. */
 export interface VersionsRow {
@@ -165,7 +165,7 @@ export interface VersionsRow {
   readonly label: string
   readonly created_at: string
 }
-export const versions = defineQuery<{ conversation: string }, VersionsRow>('versions', { fingerprint: '8d96a13d97c6', shape: {"of":"version","key":["id"],"columns":["id","conversation_id","label","created_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":20,"params":{"conversation":null}}, template: {"fingerprint":"b4ca2d202d78"} })
+export const versions = /* @__PURE__ */ defineQuery<{ conversation: string }, VersionsRow>('versions', { fingerprint: '8d96a13d97c6', shape: {"of":"version","key":["id"],"columns":["id","conversation_id","label","created_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":20,"params":{"conversation":null}}, template: {"fingerprint":"b4ca2d202d78"} })
 
 /** A row of links. */
 export interface LinksRow {
@@ -173,7 +173,7 @@ export interface LinksRow {
   readonly conversation_id: string
   readonly expires_at: string
 }
-export const links = defineQuery<{ conversation: string }, LinksRow>('links', { fingerprint: 'cf9cfc8e5fbf', shape: {"of":"link","key":["id"],"columns":["id","conversation_id","expires_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"expires_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"expires_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"conversation":null}}, template: {"fingerprint":"48d915f31bbb"} })
+export const links = /* @__PURE__ */ defineQuery<{ conversation: string }, LinksRow>('links', { fingerprint: 'cf9cfc8e5fbf', shape: {"of":"link","key":["id"],"columns":["id","conversation_id","expires_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"expires_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"expires_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"conversation":null}}, template: {"fingerprint":"48d915f31bbb"} })
 
 /** A row of shared. */
 export interface SharedRow {
@@ -182,7 +182,7 @@ export interface SharedRow {
   readonly title: string
   readonly created_at: string
 }
-export const shared = defineQuery<tw.NoInput, SharedRow>('shared', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"params":{}}, template: {"fingerprint":"785001c291ba"} })
+export const shared = /* @__PURE__ */ defineQuery<tw.NoInput, SharedRow>('shared', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"params":{}}, template: {"fingerprint":"785001c291ba"} })
 
 /** A row of people. */
 export interface PeopleRow {
@@ -194,7 +194,7 @@ export interface PeopleRow {
   readonly user: { readonly id: string; readonly name: string; readonly email: string } | null
   readonly visit: { readonly user_id: string; readonly online: boolean; readonly at: string } | null
 }
-export const people = defineQuery<{ workspace: string }, PeopleRow>('people', { fingerprint: '4ee67c7daa74', shape: {"of":"member","key":["id"],"columns":["id","organization_id","user_id","role","created_at","user","visit"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"workspace"}},"order":{"engine":"postgresql","columns":[{"name":"created_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"created_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"workspace":null},"include":{"user":{"kind":"one","id":"f00be97c8576","on":{"id":"user_id"},"of":"user","key":["id"],"columns":["id","name","email"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.user_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1},"visit":{"kind":"one","id":"a2c35e10d96d","on":{"user_id":"user_id"},"of":"visit","key":["user_id"],"columns":["user_id","online","at"],"where":{"engine":"postgresql","columns":{"user_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"user_id","param":"parent.user_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"user_id","type":"text"}],"keys":[{"column":"user_id","desc":false,"nulls":"last"}]},"limit":1}}}, template: {"fingerprint":"081797135959"} })
+export const people = /* @__PURE__ */ defineQuery<{ workspace: string }, PeopleRow>('people', { fingerprint: '4ee67c7daa74', shape: {"of":"member","key":["id"],"columns":["id","organization_id","user_id","role","created_at","user","visit"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"workspace"}},"order":{"engine":"postgresql","columns":[{"name":"created_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"created_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"workspace":null},"include":{"user":{"kind":"one","id":"f00be97c8576","on":{"id":"user_id"},"of":"user","key":["id"],"columns":["id","name","email"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.user_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1},"visit":{"kind":"one","id":"a2c35e10d96d","on":{"user_id":"user_id"},"of":"visit","key":["user_id"],"columns":["user_id","online","at"],"where":{"engine":"postgresql","columns":{"user_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"user_id","param":"parent.user_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"user_id","type":"text"}],"keys":[{"column":"user_id","desc":false,"nulls":"last"}]},"limit":1}}}, template: {"fingerprint":"081797135959"} })
 
 /** A row of invited. */
 export interface InvitedRow {
@@ -202,7 +202,7 @@ export interface InvitedRow {
   readonly email: string
   readonly organization_id: string
 }
-export const invited = defineQuery<{ workspace: string }, InvitedRow>('invited', { fingerprint: 'ec4a650c1b88', shape: {"of":"invitation","key":["id"],"columns":["id","email","organization_id"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"workspace"}},"order":{"engine":"postgresql","columns":[{"name":"email","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"email","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"workspace":null}}, template: {"fingerprint":"0730263254eb"} })
+export const invited = /* @__PURE__ */ defineQuery<{ workspace: string }, InvitedRow>('invited', { fingerprint: 'ec4a650c1b88', shape: {"of":"invitation","key":["id"],"columns":["id","email","organization_id"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"workspace"}},"order":{"engine":"postgresql","columns":[{"name":"email","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"email","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"workspace":null}}, template: {"fingerprint":"0730263254eb"} })
 
 /** A row of myInvitations. */
 export interface MyInvitationsRow {
@@ -211,20 +211,20 @@ export interface MyInvitationsRow {
   readonly organization_id: string
   readonly workspace: { readonly id: string; readonly name: string } | null
 }
-export const myInvitations = defineQuery<tw.NoInput, MyInvitationsRow>('myInvitations', { fingerprint: '6a282d68df76', template: {"fingerprint":"a7014b63a4bb","shape":{"of":"invitation","key":["id"],"columns":["id","email","organization_id","workspace"],"where":{"engine":"postgresql","columns":{"email":{"type":"text"}},"where":{"op":"=","column":"email","param":"actor.email"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"include":{"workspace":{"kind":"one","id":"86e43561b53f","on":{"id":"organization_id"},"of":"invitingWorkspace","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.organization_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}} })
+export const myInvitations = /* @__PURE__ */ defineQuery<tw.NoInput, MyInvitationsRow>('myInvitations', { fingerprint: '6a282d68df76', template: {"fingerprint":"a7014b63a4bb","shape":{"of":"invitation","key":["id"],"columns":["id","email","organization_id","workspace"],"where":{"engine":"postgresql","columns":{"email":{"type":"text"}},"where":{"op":"=","column":"email","param":"actor.email"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"include":{"workspace":{"kind":"one","id":"86e43561b53f","on":{"id":"organization_id"},"of":"invitingWorkspace","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.organization_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}} })
 
-export const startConversation = defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organization_id: string; readonly title: string; readonly created_at: string }, Entities>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' }, defaults: { created_at: '$now' } }, fingerprint: 'ff7fb92de8ef' })
+export const startConversation = /* @__PURE__ */ defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organization_id: string; readonly title: string; readonly created_at: string }, Entities>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' }, defaults: { created_at: '$now' } }, fingerprint: 'ff7fb92de8ef' })
 
-export const sendMessage = defineMutation<{ body?: string | null; conversation: string; id: string }, { readonly id: string; readonly chat: string; readonly author: string; readonly created_at: string; readonly body: string | null; readonly message: unknown; readonly position: number | null; readonly status: string | null; readonly stream: string | null; readonly claim: string | null; readonly version: number | null }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author: '$actor.id', body: '$body', chat: '$conversation', id: '$id' }, defaults: { body: null, claim: null, created_at: '$now', message: null, position: null, status: null, stream: null, version: null } }, fingerprint: '2cd13b7905c8' })
+export const sendMessage = /* @__PURE__ */ defineMutation<{ body?: string | null; conversation: string; id: string }, { readonly id: string; readonly chat: string; readonly author: string; readonly created_at: string; readonly body: string | null; readonly message: unknown; readonly position: number | null; readonly status: string | null; readonly stream: string | null; readonly claim: string | null; readonly version: number | null }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author: '$actor.id', body: '$body', chat: '$conversation', id: '$id' }, defaults: { body: null, claim: null, created_at: '$now', message: null, position: null, status: null, stream: null, version: null } }, fingerprint: '2cd13b7905c8' })
 
-export const markRead = defineMutation<{ conversation: string; seen: string }, { readonly conversation_id: string; readonly user_id: string; readonly seen: string } | null, Entities>('markRead', { steps: [{ of: 'marker', key: ['conversation_id', 'user_id'], insert: { conversation_id: '$conversation', seen: '$seen', user_id: '$actor.id' }, where: { conversation_id: '$conversation', user_id: '$actor.id' }, update: { seen: '$seen' } }], fingerprint: '81491c63dd72' })
+export const markRead = /* @__PURE__ */ defineMutation<{ conversation: string; seen: string }, { readonly conversation_id: string; readonly user_id: string; readonly seen: string } | null, Entities>('markRead', { steps: [{ of: 'marker', key: ['conversation_id', 'user_id'], insert: { conversation_id: '$conversation', seen: '$seen', user_id: '$actor.id' }, where: { conversation_id: '$conversation', user_id: '$actor.id' }, update: { seen: '$seen' } }], fingerprint: '81491c63dd72' })
 
-export const share = defineMutation<{ conversation: string; until: string; id?: string }, { readonly id: string; readonly conversation_id: string; readonly expires_at: string }, Entities>('share', { write: { of: 'link', key: ['id'], insert: { conversation_id: '$conversation', expires_at: '$until', id: '$new.uuid' } }, fingerprint: '66d1fb072705' })
+export const share = /* @__PURE__ */ defineMutation<{ conversation: string; until: string; id?: string }, { readonly id: string; readonly conversation_id: string; readonly expires_at: string }, Entities>('share', { write: { of: 'link', key: ['id'], insert: { conversation_id: '$conversation', expires_at: '$until', id: '$new.uuid' } }, fingerprint: '66d1fb072705' })
 
-export const revoke = defineMutation<{ id: string }, null, Entities>('revoke', { write: { of: 'link', key: ['id'], delete: true }, fingerprint: 'fcd84967dcd5' })
+export const revoke = /* @__PURE__ */ defineMutation<{ id: string }, null, Entities>('revoke', { write: { of: 'link', key: ['id'], delete: true }, fingerprint: 'fcd84967dcd5' })
 
-export const conversationChannel = defineChannel('conversation.{id}')
+export const conversationChannel = /* @__PURE__ */ defineChannel('conversation.{id}')
 
-export const replyStream = defineStream('reply.{id}.{run}')
+export const replyStream = /* @__PURE__ */ defineStream('reply.{id}.{run}')
 
-export const noteDocument = defineDocument('note.{id}')
+export const noteDocument = /* @__PURE__ */ defineDocument('note.{id}')

@@ -6,28 +6,28 @@ import { defineChannel as defineChannel_, defineQuery } from 'tidewire'
 export interface RoomRow {
   readonly id: number
 }
-export const room = defineQuery<tw.NoInput, RoomRow>('room', { fingerprint: '3622cbb98c0c' })
+export const room = /* @__PURE__ */ defineQuery<tw.NoInput, RoomRow>('room', { fingerprint: '3622cbb98c0c' })
 
 /** A row of newsChannel. */
 export interface NewsChannelRow {
   readonly id: number
 }
-export const newsChannel = defineQuery<tw.NoInput, NewsChannelRow>('newsChannel', { fingerprint: '3622cbb98c0c' })
+export const newsChannel = /* @__PURE__ */ defineQuery<tw.NoInput, NewsChannelRow>('newsChannel', { fingerprint: '3622cbb98c0c' })
 
 /** A row of defineChannel. */
 export interface DefineChannelRow {
   readonly id: number
 }
-export const defineChannel = defineQuery<tw.NoInput, DefineChannelRow>('defineChannel', { fingerprint: '3622cbb98c0c' })
+export const defineChannel = /* @__PURE__ */ defineQuery<tw.NoInput, DefineChannelRow>('defineChannel', { fingerprint: '3622cbb98c0c' })
 
-export const roomChannel = defineChannel_('room.{id}')
+export const roomChannel = /* @__PURE__ */ defineChannel_('room.{id}')
 
-export const orgFeedChannel = defineChannel_('org.{org}.feed:{kind}')
+export const orgFeedChannel = /* @__PURE__ */ defineChannel_('org.{org}.feed:{kind}')
 
-export const newsChannel_ = defineChannel_('news')
+export const newsChannel_ = /* @__PURE__ */ defineChannel_('news')
 
-export const docIdChannel = defineChannel_('doc.{id}')
+export const docIdChannel = /* @__PURE__ */ defineChannel_('doc.{id}')
 
-export const docIdPageChannel = defineChannel_('doc.{id}.{page}')
+export const docIdPageChannel = /* @__PURE__ */ defineChannel_('doc.{id}.{page}')
 
-export const defineChannel__ = defineChannel_('define.{id}')
+export const defineChannel__ = /* @__PURE__ */ defineChannel_('define.{id}')
