@@ -67,7 +67,11 @@ func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 	if p == nil {
 		return nil, nil
 	}
-	out := w.lintValues(p)
+	short, err := w.shortUUIDWarnings(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	out := append(w.lintValues(p), short...)
 	late, err := w.lateCheckWarnings(ctx, p)
 	out = append(out, late...)
 	if err != nil || p.table.Engine != row.SQLite {
