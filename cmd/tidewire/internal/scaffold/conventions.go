@@ -44,6 +44,14 @@ func looksSecret(t *survey.Table, c row.Column) bool {
 	return secretName.MatchString(name) || secretTable.MatchString(snake(t.Table)) && slices.Contains([]string{"key", "value", "code"}, name)
 }
 
+// vectorType matches a declared type, which may have a schema, a size and array brackets.
+var vectorType = regexp.MustCompile(`(?i)(^|\.)(vector|halfvec|sparsevec|tsvector)($|[(\[])`)
+
+// isVector recognizes embeddings and search vectors, which are large and of no use to a page.
+func isVector(t *survey.Table, c row.Column) bool {
+	return vectorType.MatchString(t.Columns[c.Name].Type)
+}
+
 // now returns the spelling of $now for a column, or "" if it does not hold times. SQLite has no
 // time type, so stored values say more than the declaration: Prisma ignores its own default.
 func (p *Plan) now(t *survey.Table, c row.Column) string {

@@ -12,6 +12,7 @@ import (
 type mutation struct {
 	name, operation string
 	values          mapping
+	mayHide         string // a column, or ""
 }
 
 func (p *Plan) proposeMutations(e *Entity) {
@@ -47,7 +48,7 @@ func (p *Plan) proposeMutations(e *Entity) {
 		case operation == "insert" && missing != nil:
 			e.Notes = append(e.Notes, "no insert mutation: clients must not set the required "+strings.Join(missing, ", "))
 		case operation == "delete" || values != nil:
-			e.mutations = append(e.mutations, mutation{p.names.take(camel(verb + "_" + e.Name)), operation, values})
+			e.mutations = append(e.mutations, mutation{name: p.names.take(camel(verb + "_" + e.Name)), operation: operation, values: values})
 		}
 	}
 	mayInsert, mayUpdate, mayDelete := p.ownPrivileges(e)
@@ -76,6 +77,8 @@ func (p *Plan) proposeMutations(e *Entity) {
 func (p *Plan) ownPrivileges(e *Entity) (mayInsert, mayUpdate, mayDelete bool) {
 	t := e.Table
 	switch {
+	case e.trash.at != "":
+		return t.MayInsert, t.MayUpdate, t.MayUpdate
 	case !e.hasPolicies():
 		return t.MayInsert, t.MayUpdate, t.MayDelete && t.MayUpdate // the row is locked first
 	case p.copies:
@@ -137,7 +140,7 @@ func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, 
 		mayInsert := !e.hasPolicies() || slices.Contains(access.Insert.Columns, c.Name)
 		mayUpdate := !e.hasPolicies() || slices.Contains(access.Update.Columns, c.Name)
 		switch {
-		case c.Computed:
+		case c.Computed, e.trash.sets(c.Name):
 		case strings.Contains(c.Type.Name, "tsvector"): // A trigger or the application keeps a search index.
 		case c.Name == chat.column && chat.human != "":
 			insert.set(c.Name, chat.human)

@@ -54,6 +54,8 @@ type Plan struct {
 	members  map[row.Name][]membership // by the table whose rows have members
 	catalog  query.Catalog
 	names    namespace // of queries and mutations, which share a TypeScript module
+
+	entityNames namespace
 }
 
 // Skipped is a table without an entity.
@@ -79,6 +81,8 @@ type Entity struct {
 	mutations []mutation
 	junctions []junction
 	suggested *suggestion
+	trash     trash
+	deleted   *Entity // shows the rows in the trash, or is nil
 }
 
 // New proposes entities, queries and mutations.
@@ -94,10 +98,10 @@ func New(db *survey.Database, o Options) *Plan {
 		p.catalog.Rules[r.Name] = r
 	}
 	for _, e := range p.Entities {
-		for _, c := range e.Table.Def.Columns {
+		for i, c := range e.Table.Def.Columns {
 			if c.Unreadable {
 				e.Notes = append(e.Notes, "the database role may not read "+c.Name)
-			} else if looksSecret(e.Table, c) {
+			} else if looksSecret(e.Table, c) || isVector(e.Table, c) && !slices.Contains(e.Table.Def.Key, i) {
 				e.Hide = append(e.Hide, c.Name)
 			} else if !e.hasPolicies() || slices.Contains(e.policies.Select.Columns, c.Name) {
 				e.shown = append(e.shown, c.Name)
@@ -112,6 +116,9 @@ func New(db *survey.Database, o Options) *Plan {
 	}
 	if !o.Preview {
 		p.classify()
+		for _, e := range p.Entities {
+			e.trash = p.findTrash(e)
+		}
 		p.suggestRules()
 	}
 	p.QueriesLimited = cmp.Or(o.Queries, Auto) == Auto && len(p.Entities) > maxTablesPerKey
@@ -124,6 +131,9 @@ func New(db *survey.Database, o Options) *Plan {
 			p.proposeMutations(e)
 		}
 	}
+	for _, e := range p.Entities {
+		p.proposeTrash(e)
+	}
 	for _, v := range p.Views {
 		p.proposeView(v, o)
 	}
@@ -132,7 +142,8 @@ func New(db *survey.Database, o Options) *Plan {
 
 // selectTables creates the entities and the views, and returns the names of the entities.
 func (p *Plan) selectTables(o Options) map[row.Name]string {
-	names, entities := namespace{}, map[row.Name]string{}
+	p.entityNames = namespace{}
+	entities := map[row.Name]string{}
 	supabase := p.db.Roles&survey.Anonymous != 0 && p.db.Find(row.Name{Schema: "auth", Table: "users"}) != nil
 	for _, t := range p.db.Tables {
 		p.Framework = cmp.Or(frameworks[t.Table], p.Framework)
@@ -157,7 +168,7 @@ func (p *Plan) selectTables(o Options) map[row.Name]string {
 			continue
 		}
 		base := cmp.Or(snake(t.Table), "item")
-		e := &Entity{Name: names.take(camel(singular(base))), From: from, Table: t, list: p.names.take(camel(plural(base)))}
+		e := &Entity{Name: p.entityNames.take(camel(singular(base))), From: from, Table: t, list: p.names.take(camel(plural(base)))}
 		p.Entities, p.byTable[t.Name], entities[t.Name] = append(p.Entities, e), e, e.Name
 	}
 	return entities
@@ -182,13 +193,24 @@ func (p *Plan) skipReason(t *survey.Table, o Options) string {
 		return "it seems to hold login sessions or credentials; if not, name it in init --tables"
 	case holdsDocuments(t) && !named:
 		return "it seems to hold the edits of documents; if not, name it in init --tables"
-	case t.RowSecurity && len(t.Policies) == 0 && !o.Preview:
-		return "it has row-level security and no policy, so no client may read it"
+	case lacksPolicies(t) && !o.Preview && !named && p.usesPolicies():
+		return "it has row-level security and no policy, so no client may read it; to give it rules of your own, name it in init --tables"
 	}
 	if _, err := query.Compile(query.Definition{Name: "all", Limit: pageSize, Columns: []string{t.Def.Columns[t.Def.Key[0]].Name}}, t.Def); err != nil {
 		return err.Error()
 	}
 	return ""
+}
+
+// lacksPolicies reports whether a table has row-level security and no policy. Drizzle's enableRLS()
+// makes such tables, to close a hosted data API while the backend connects as their owner.
+func lacksPolicies(t *survey.Table) bool { return t.RowSecurity && len(t.Policies) == 0 }
+
+// usesPolicies reports whether the application decides access by policies.
+func (p *Plan) usesPolicies() bool {
+	return slices.ContainsFunc(p.db.Tables, func(t *survey.Table) bool {
+		return len(t.Policies) > 0 && !supabaseSchema.MatchString(t.Schema)
+	})
 }
 
 // hasClientPolicy reports whether a policy lets a client role read rows of a table.

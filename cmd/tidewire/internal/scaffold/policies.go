@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/survey"
@@ -31,7 +32,9 @@ func (p *Plan) importPolicies(entities map[row.Name]string, o Options) {
 	failing := map[row.Name]string{}
 	var policed []*survey.Table
 	for _, e := range p.Entities {
-		if e.Table.RowSecurity {
+		if lacksPolicies(e.Table) { // It gets rules of its own, which no copied policy may inherit.
+			delete(entities, e.Table.Name)
+		} else if e.Table.RowSecurity {
 			policed = append(policed, e.Table)
 		}
 		for _, f := range o.Plans.Plan(e.Table.String()).Findings {
@@ -112,23 +115,25 @@ func (e *Entity) allowedWrites() *rls.Table {
 
 func (e *Entity) hasPolicies() bool { return e.policies != nil }
 
-// writePostgres writes the key postgres, if anything differs from its defaults.
+// writePostgres writes the key postgres for such a database.
 func (p *Plan) writePostgres(w *writer) {
+	if p.db.Engine != row.PostgreSQL {
+		return
+	}
 	var security mapping
 	security.set("role", p.security.Role)
 	security.set("anonymous_role", p.security.AnonymousRole)
 	if p.security.Settings != nil {
 		security = append(security, "settings: "+settingYAML(p.security.Settings))
 	}
-	switch {
-	case security != nil && p.followsPolicies():
-		w.line("postgres:\n  row_security: %s", security)
-		if p.UTC() {
-			w.line("  timestamps: utc # as %s stores them", p.Framework)
-		}
-	case p.UTC():
-		w.line("postgres: {timestamps: utc} # as %s stores them", p.Framework)
+	w.line("postgres:")
+	if security != nil && p.followsPolicies() {
+		w.line("  row_security: %s", security)
 	}
+	if p.UTC() {
+		w.line("  timestamps: utc # as %s stores them", p.Framework)
+	}
+	w.line("  connections: %d # for the reads and writes of each node", connbudget.Default)
 }
 
 func settingYAML(source any) string {

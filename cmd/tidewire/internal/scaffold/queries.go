@@ -58,7 +58,9 @@ func (p *Plan) proposeQueriesByKey(e *Entity) {
 	for _, k := range e.Table.ForeignKeys {
 		by := list
 		by.Include = maps.Clone(list.Include) // without the parent, which is the same for all rows
-		maps.DeleteFunc(by.Include, func(_ string, include query.Include) bool { return include.By == k.Columns[0] })
+		maps.DeleteFunc(by.Include, func(_ string, include query.Include) bool {
+			return include.By == k.Columns[0] || len(include.On) == 1 && include.On[k.Targets[0]] == k.Columns[0]
+		})
 		by.Where = survey.Quote(k.Columns[0]) + " = $" + parameter(k.Columns[0], namespace{"order": true, "limit": true, "from": true, "reverse": true})
 		if len(k.Columns) == 1 && e.shows(k.Columns) && !e.isKey(k.Columns) && p.compiles(e, by) {
 			by.Name = p.names.take(camel(e.list + "_by_" + relationName(k)))
@@ -93,6 +95,10 @@ func (p *Plan) includes(e *Entity, list query.Definition) map[string]query.Inclu
 			for i, column := range k.Targets {
 				include.On[column] = k.Columns[i]
 			}
+		}
+		if target != e && include.By != "" && target.Table.Def.Column(include.By) >= 0 {
+			// The file alone would not say whose column the short form names.
+			include = query.Include{One: target.Name, On: map[string]string{k.Targets[0]: k.Columns[0]}}
 		}
 		add(relationName(k), include)
 	}

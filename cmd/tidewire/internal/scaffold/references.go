@@ -28,7 +28,7 @@ func (p *Plan) referenceRule(e *Entity, k survey.ForeignKey) string {
 	if !e.inScope(k) {
 		return "(" + nullTests(t, k) + rule + " OR " + p.unchanged(t, k) + ")"
 	}
-	if rule == e.suggested.visible {
+	if rule == e.suggested.readers {
 		return rule
 	}
 	return p.nullOrVisible(t, k)

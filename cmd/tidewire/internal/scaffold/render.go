@@ -25,6 +25,7 @@ auth:
   # For an identity provider, write {issuer: "https://…", audience: …} instead.
   jwt: {secret_env: ` + SecretVariable + `}
 # allowed_origins: ["https://app.example.com"] # tidewire dev allows localhost
+http_fallback: true # clients without WebSocket connect by POST /v1/connections
 `
 
 const withoutDatabase = `
@@ -94,20 +95,23 @@ func (p *Plan) YAML(database string, envFiles []string) []byte {
 	for _, r := range p.rules {
 		w.item("rules", "name: %s\n    args: %s\n    where: %s", scalar(r.Name), sequence(r.Args), wrapped(r.Where))
 	}
-	for _, e := range p.Entities {
+	for _, e := range p.withTrashes() {
 		p.writeEntity(w, e)
 	}
-	for _, e := range p.Entities {
+	for _, e := range p.withTrashes() {
 		for _, q := range e.Queries {
 			w.query(e, q)
 		}
 	}
 	p.writeViews(w)
-	for _, e := range p.Entities {
+	for _, e := range p.withTrashes() {
 		for _, m := range e.mutations {
 			values := "true"
 			if m.values != nil {
 				values = m.values.String()
+			}
+			if m.mayHide != "" {
+				values += ", may_hide: " + sequence([]string{m.mayHide})
 			}
 			w.item("mutations", "{name: %s, entity: %s, guard: *guard, %s: %s}", m.name, scalar(e.Name), m.operation, values)
 		}
@@ -130,7 +134,7 @@ func (p *Plan) writeEntity(w *writer, e *Entity) {
 	if e.hasPolicies() {
 		p.writePolicies(w, e)
 	} else {
-		w.line(`    visible: "FALSE" # %s`, example(e.suggested.visible, "who may see these rows?"))
+		w.line(`    visible: "FALSE" # %s`, example(e.suggested.visible, e.suggested.question))
 		if e.mutations == nil {
 			w.line(`    write: "FALSE"`)
 		} else {
@@ -143,7 +147,7 @@ func (p *Plan) writeEntity(w *writer, e *Entity) {
 	if unreadable || ungranted && p.copies {
 		w.line("    columns: %s # granted, and not secret-looking", sequence(e.shown))
 	} else if e.Hide != nil {
-		w.line("    hide: %s # looks secret", sequence(e.Hide))
+		w.line("    hide: %s # %s", sequence(e.Hide), e.whyHidden())
 	}
 	if e.writable != nil {
 		w.line("    writable: %s", sequence(e.writable))
@@ -151,6 +155,19 @@ func (p *Plan) writeEntity(w *writer, e *Entity) {
 	for _, note := range e.Notes {
 		w.line("    # %s", Printable(note))
 	}
+}
+
+func (e *Entity) whyHidden() string {
+	var reasons []string
+	for _, c := range e.Table.Def.Columns {
+		if isVector(e.Table, c) {
+			reasons = append(reasons, "vectors are large, and of no use to a page")
+		} else if slices.Contains(e.Hide, c.Name) {
+			reasons = append(reasons, "looks secret")
+		}
+	}
+	slices.Sort(reasons)
+	return strings.Join(slices.Compact(reasons), "; ")
 }
 
 // example returns the comment that offers a rule, or the question if there is none.

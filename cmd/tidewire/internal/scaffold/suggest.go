@@ -20,7 +20,9 @@ var (
 // suggestion holds the rules that comments offer for a closed entity. Empty means none.
 type suggestion struct {
 	visible, write string
-	pending        bool // visible is being computed
+	readers        string // visible without the test of the trash
+	question       string // the comment in place of an empty visible
+	pending        bool   // visible is being computed
 }
 
 // suggestRules compiles each suggestion as if all others were accepted, so that they work together.
@@ -43,12 +45,14 @@ func (p *Plan) suggestVisible(e *Entity) string {
 	if e.suggested != nil {
 		return e.suggested.visible
 	}
-	e.suggested = &suggestion{pending: true}
+	e.suggested = &suggestion{pending: true, question: e.trash.question(kept)}
 	defer func() { e.suggested.pending = false }()
 	if e.hasPolicies() {
 		return ""
 	}
-	if rule := p.readRule(e); rule != "" && p.compiles(e, query.Definition{Visible: rule}) {
+	readers := p.readRule(e)
+	if rule := e.trash.narrow(readers, kept); rule != "" && p.compiles(e, query.Definition{Visible: rule}) {
+		e.suggested.readers = readers
 		e.suggested.visible = rule
 		p.catalog.Entities[e.Name] = query.Visibility{From: e.From, Visible: rule, Columns: e.shown}
 	}
@@ -200,7 +204,8 @@ func (p *Plan) writeRule(e *Entity) string {
 		all = append(all, isActor(s.owner))
 	}
 	for _, k := range s.keys {
-		if s.person || p.byTable[k.Name] == nil || slices.Equal(k.Columns, []string{s.owner}) || len(k.Columns) == 1 && s.attributes(k.Columns[0]) {
+		byServer := len(k.Columns) == 1 && (s.attributes(k.Columns[0]) || e.trash.sets(k.Columns[0]))
+		if s.person || p.byTable[k.Name] == nil || slices.Equal(k.Columns, []string{s.owner}) || byServer {
 			continue // clients cannot set it
 		}
 		all = append(all, p.referenceRule(e, k))

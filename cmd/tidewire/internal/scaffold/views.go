@@ -44,7 +44,7 @@ func viewColumns(t *survey.Table) (shown []row.Column, secret []string) {
 	for _, c := range t.ViewColumns {
 		switch {
 		case t.Columns[c.Name].Select&survey.SignedIn == 0:
-		case looksSecret(t, c):
+		case looksSecret(t, c), isVector(t, c):
 			secret = append(secret, c.Name)
 		default:
 			shown = append(shown, c)
@@ -144,7 +144,7 @@ func (p *Plan) relationCaution(read sqlinfo.Relation, o Options) string {
 		return "which has no row-level security"
 	case p.skipReason(t, o) != "":
 		return "which was skipped"
-	case o.Plans.Plan(t.String()).Readers&survey.SignedIn == 0:
+	case lacksPolicies(t), o.Plans.Plan(t.String()).Readers&survey.SignedIn == 0:
 		return "which is closed to signed-in users"
 	}
 	for _, c := range t.Def.Columns {
