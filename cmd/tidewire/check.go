@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/checks"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -48,7 +50,7 @@ func (c *checkCmd) Run(ctx context.Context, p *program) error {
 	if err := errors.Join(invalid, checkDeclarations(cfg), errors.Join(names.Errors()...)); err != nil {
 		return source.locate(p, err)
 	}
-	found := append(checks.OfFile(ctx, s, cfg), names.Undecided()...)
+	found := slices.Concat(checks.OfFile(ctx, s, cfg), accesslint.AmbiguousIncludes(cfg), names.Undecided())
 	for _, f := range found {
 		fmt.Fprint(p.stdout, f.Text())
 	}
@@ -88,6 +90,13 @@ func checkDeclarations(cfg config.Config) error {
 		}
 		queries[q.Name] = true
 		parse("queries", i, q.Name, map[string]string{"where": q.Where, "visible": q.Visible})
+		for n, include := range q.AllIncludes() {
+			if n == sqlinfo.MaxIncludes || len(include.Path) > sqlinfo.MaxIncludeDepth {
+				errs = append(errs, config.Errorf("queries[%d] %q: include %s: a query has at most %d includes, on %d levels",
+					i, q.Name, strings.Join(include.Path, "."), sqlinfo.MaxIncludes, sqlinfo.MaxIncludeDepth))
+				break
+			}
+		}
 	}
 	for i, m := range cfg.Mutations {
 		parse("mutations", i, m.Name, map[string]string{"require": m.Require})

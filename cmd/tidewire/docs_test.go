@@ -151,14 +151,14 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY, board_id INTEGER
 	position INTEGER, archived BOOLEAN, internal_note TEXT, lane TEXT, locked BOOLEAN);
 	CREATE TABLE posts (id INTEGER PRIMARY KEY, likes INTEGER, created INTEGER, score INTEGER, title TEXT, author TEXT, published BOOLEAN);
 	CREATE VIRTUAL TABLE posts_fts USING fts5(title);
-	CREATE TABLE chats (id INTEGER PRIMARY KEY); CREATE TABLE messages (id INTEGER PRIMARY KEY, chat_id INTEGER);
-	CREATE TABLE projects (id INTEGER PRIMARY KEY, owner_id TEXT, name TEXT); CREATE TABLE members (id INTEGER PRIMARY KEY, project_id INTEGER, user_id TEXT, last_read INTEGER, role TEXT);
-	CREATE TABLE pages (id INTEGER PRIMARY KEY, project_id INTEGER, edited_at DATETIME);
+	CREATE TABLE chats (id INTEGER PRIMARY KEY); CREATE TABLE messages (id INTEGER PRIMARY KEY, chat_id INTEGER REFERENCES chats);
+	CREATE TABLE projects (id INTEGER PRIMARY KEY, owner_id TEXT, name TEXT); CREATE TABLE members (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, user_id TEXT, last_read INTEGER, role TEXT);
+	CREATE TABLE pages (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, edited_at DATETIME);
 	CREATE TABLE page_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, data BLOB);
 	CREATE TABLE part_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, part TEXT NOT NULL, data BLOB);
-	CREATE TABLE tasks (id INTEGER PRIMARY KEY, project_id INTEGER, parent_id INTEGER, assignee_id TEXT, title TEXT, points INTEGER);
-	CREATE TABLE users (id TEXT PRIMARY KEY, name TEXT); CREATE TABLE comments (id INTEGER PRIMARY KEY, task_id INTEGER, author_id TEXT);
-	CREATE TABLE labels (id INTEGER PRIMARY KEY, name TEXT); CREATE TABLE task_labels (task_id INTEGER, label_id INTEGER, PRIMARY KEY (task_id, label_id));
+	CREATE TABLE tasks (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, parent_id INTEGER REFERENCES tasks, assignee_id TEXT, title TEXT, points INTEGER);
+	CREATE TABLE users (id TEXT PRIMARY KEY, name TEXT); CREATE TABLE comments (id INTEGER PRIMARY KEY, task_id INTEGER REFERENCES tasks, author_id TEXT);
+	CREATE TABLE labels (id INTEGER PRIMARY KEY, name TEXT); CREATE TABLE task_labels (task_id INTEGER REFERENCES tasks, label_id INTEGER, PRIMARY KEY (task_id, label_id));
 	CREATE TABLE todos (id INTEGER PRIMARY KEY, user_id TEXT, title TEXT, done BOOLEAN);
 	CREATE TABLE chat_members (chat INTEGER, user_id TEXT, PRIMARY KEY (chat, user_id));
 	CREATE TABLE chat_messages (id TEXT PRIMARY KEY, chat INTEGER, position INTEGER, author TEXT, body TEXT, created_at TEXT);
@@ -187,7 +187,7 @@ func (e example) whole(database string) (yamls []string) {
 		text = membership + strings.TrimPrefix(text, "entities:\n")
 	}
 	if strings.Contains(text, "VISIBLE chat") && !strings.Contains(text, "from: chats") {
-		text = strings.Replace(text, "entities:\n", "entities:\n  - {name: chat, from: chats}\n", 1)
+		text = strings.Replace(text, "entities:\n", "entities:\n  - {name: chat, from: chats, visible: id = $actor.chat}\n", 1)
 	}
 	if (strings.Contains(text, "queries:") || strings.Contains(text, "entities:") || strings.Contains(text, "mutations:")) && !strings.Contains(text, "database:") {
 		text = "database: " + database + "\n" + text
@@ -250,6 +250,7 @@ func TestConfigurationsOfTheDocumentationAreRight(t *testing.T) {
 			if err != nil {
 				t.Errorf("%s: %v\n%s\n%s", example, err, yaml, out)
 			}
+			wantNotInText(t, example.String()+"\n"+out, plainLeaks...)
 		}
 	}
 }

@@ -17,6 +17,7 @@ type doctorCmd struct {
 	Token   string        `help:"Explain why a client token is accepted or rejected; - reads it from standard input." placeholder:"TOKEN"`
 	Nodes   int           `help:"Size of the cluster, for the check of database connections." default:"3"`
 	Strict  bool          `help:"Exit with status 1 if there are warnings."`
+	Verbose bool          `help:"Also print each declaration with its plan, and performance hints."`
 	Timeout time.Duration `help:"Time limit for all checks together." default:"30s"`
 }
 
@@ -48,6 +49,7 @@ func (c *doctorCmd) Run(ctx context.Context, p *program) error {
 			Token:          c.Token,
 			Stdin:          p.stdin,
 			Nodes:          c.Nodes,
+			Verbose:        c.Verbose,
 			Given:          given,
 			Locate:         func(err error) error { return serve.locate(p, err) },
 			RaiseFileLimit: raiseFileLimit,

@@ -16,7 +16,7 @@ import (
 
 func doctorSays(t *testing.T, yaml string) (string, error) {
 	t.Helper()
-	out, _, err := tw(t, nil, "doctor", "-c", writeConfig(t, "streams: {objects: memory}\nlimits: {connections: 10}\n"+yaml))
+	out, _, err := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, "streams: {objects: memory}\nlimits: {connections: 10}\n"+yaml))
 	return out, err
 }
 
@@ -151,7 +151,7 @@ func TestDoctorWarnsOfTimeParametersOnSQLite(t *testing.T) {
 	t.Parallel()
 	path, _ := sqliteFile(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, at DATETIME)")
 	yaml := "database: sqlite:" + path + "\nqueries: [{name: q, from: t, where: at >= $t, input: [{name: t, type: timestamptz}], guard: public}]"
-	if out, _, err := tw(t, nil, "doctor", "-c", writeConfig(t, yaml)); err != nil || !strings.Contains(out, "$t as ISO 8601") {
+	if out, _, err := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml)); err != nil || !strings.Contains(out, "$t as ISO 8601") {
 		t.Errorf("doctor = %v:\n%s", err, out)
 	}
 }

@@ -124,7 +124,7 @@ func wantMistakesEverywhere(t *testing.T, engine string, s reloadable, d *devSer
 		if got := strings.Contains(check, f.Text()); got != m.inFile {
 			t.Errorf("check prints %s: %t, want %t:\n%s", m.code, got, m.inFile, check)
 		}
-		wantInText(t, doctor, f.Text())
+		wantInText(t, doctor, slices.Collect(strings.Lines(f.Text()))...) // Findings may share their fix.
 		testenv.Eventually(t, m.code+" from dev", func() bool { return strings.Contains(d.stdout.String(), f.Text()) })
 		wantInConsole(t, s.url, viewKey, f)
 		wantInConsole(t, d.url, d.Key, f)

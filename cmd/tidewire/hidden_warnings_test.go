@@ -22,8 +22,8 @@ func TestReturnedRowsAreNamedAndCanBeWithheld(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, engine string) {
 		b := newWriteBed(t, engine, "CREATE TABLE invites (id integer PRIMARY KEY, token text DEFAULT 'secret')")
 		config := b.config + `mutations:
-  - {name: sent, guard: public, sql: ["INSERT INTO invites (id) VALUES ($id) RETURNING *"]}
-  - {name: withheld, guard: public, withhold_rows: true, sql: ["INSERT INTO invites (id) VALUES ($id) RETURNING *"]}`
+  - {name: sent, guard: public, unfiltered: true, sql: ["INSERT INTO invites (id) VALUES ($id) RETURNING *"]}
+  - {name: withheld, guard: public, unfiltered: true, withhold_rows: true, sql: ["INSERT INTO invites (id) VALUES ($id) RETURNING *"]}`
 		path := writeConfig(t, config)
 		b.node = serve(t, config, nil)
 		for _, out := range []string{mustRun(t, "check", "--strict", "-c", path), mustRun(t, "doctor", "-c", path), b.node.stderr.String()} {

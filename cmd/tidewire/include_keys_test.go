@@ -20,7 +20,7 @@ queries:
 `
 	onEachEngine(t, func(t *testing.T, engine string) {
 		config := newWriteBed(t, engine, ddl).config + declarations
-		report, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, config))
+		report, _, _ := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, config))
 		for _, join := range []string{") by code", ") by num", ") by id, org", ") by m_id, org"} {
 			wantInText(t, report, join)
 		}

@@ -77,7 +77,7 @@ func TestInitFollowsPoliciesAndGrants(t *testing.T) {
 	config, out := initProject(t, append(flags, header...)...)
 	wantInText(t, out, `evaluated comments: policy "p": it depends on public.posts: policy "odd": arithmetic (%) is not supported`,
 		`closed   faults: policy "p" fails for the role authenticated`,
-		"Tables: 5 translated, 2 evaluated by the database, 1 closed, 0 without row-level security, 1 skipped.")
+		"Tables: 5 translated, 2 evaluated by the database, 1 closed, 1 without row-level security, 0 skipped.")
 	wantInText(t, fileText(config), "from: canvas\n    row_security: true\n", `{settings: {request.headers: {"x-org": org}, request.jwt.claims: $claims}}`)
 	wantMutations(fileText(config))
 	t.Run("short", func(t *testing.T) { serve(t, config, "2,1") })
@@ -90,7 +90,7 @@ func TestInitFollowsPoliciesAndGrants(t *testing.T) {
 	t.Run("copied", func(t *testing.T) { serve(t, config, "2") })
 
 	config, out = initProject(t, append(flags, "--copy-policies")...)
-	if advice := mustRun(t, "doctor", "-c", config); strings.Contains(advice, `hint  query "bills`) {
+	if advice := mustRun(t, "doctor", "--verbose", "-c", config); strings.Contains(advice, `hint  query "bills`) {
 		t.Errorf("doctor advises an index for a closed entity:\n%s", advice)
 	}
 	wantInText(t, out, "--setting request.headers:x-org=org")

@@ -26,8 +26,8 @@ func TestInitOffersViews(t *testing.T) {
 	config, out := initProject(t, append(roleFlags, "--database", database)...)
 	wantInText(t, out, "Views: 2 declared as queries, 2 suggested in comments.", "skipped  internal: it is a view", "hidden   names: secret",
 		"review   everybody: it reads its tables as its owner", "review   tokens: it reads public.profiles, whose column api_token looks secret")
-	wantInText(t, mustRun(t, "doctor", "-c", config), `ok    query "names"`, `ok    query "myHomeCount"`)
-	wantInText(t, mustRun(t, "types", "-c", config), "export const names = defineQuery", "export const myHomeCount = defineQuery")
+	wantInText(t, mustRun(t, "doctor", "--verbose", "-c", config), `ok    query "names"`, `ok    query "myHomeCount"`)
+	wantInText(t, mustRun(t, "types", "-c", config), "export const names = /* @__PURE__ */ defineQuery", "export const myHomeCount = /* @__PURE__ */ defineQuery")
 
 	s := serveProject(t, config, `&guard "false"`, "&guard authenticated", "# - {name: everybody", "- {name: everybody")
 	ann := token(t, userUUID(1), nil)

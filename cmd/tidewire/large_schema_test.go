@@ -63,8 +63,8 @@ func costsOfCommands(t *testing.T, tables int, initFlags ...string) map[string]c
 	evaluated := (tables - 3) / 5
 	wantInText(t, measure("init", append(append(roleFlags, "--database", m.URL), initFlags...)...),
 		fmt.Sprintf("Tables: %d translated, %d evaluated by the database, 0 closed", tables-evaluated, evaluated))
-	wantInText(t, measure("doctor"), "ok    database: postgresql", `entity "part4Item": PostgreSQL evaluates its policies`)
-	wantInText(t, measure("types"), "export const part4Items = defineQuery")
+	wantInText(t, measure("doctor", "--verbose"), "ok    database: postgresql", `entity "part4Item": PostgreSQL evaluates its policies`)
+	wantInText(t, measure("types"), "export const part4Items = /* @__PURE__ */ defineQuery")
 	return costs
 }
 

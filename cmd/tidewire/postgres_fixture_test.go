@@ -84,7 +84,7 @@ func (db *appDB) config(declarations string) string {
 // doctor checks doctor's verdict and output, and returns the fix that follows the expected text.
 func (db *appDB) doctor(declarations string, ok bool, want string) (fix string) {
 	db.t.Helper()
-	out, _, err := tw(db.t, nil, "doctor", "-c", writeConfig(db.t, db.config(declarations)))
+	out, _, err := tw(db.t, nil, "doctor", "--verbose", "-c", writeConfig(db.t, db.config(declarations)))
 	_, rest, found := strings.Cut(out, want)
 	if (err == nil) != ok || !found {
 		db.t.Fatalf("doctor = %v, want success %v and %q in:\n%s", err, ok, want, out)

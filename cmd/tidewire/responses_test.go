@@ -25,7 +25,7 @@ mutations:
   - {name: second, sql: ["UPDATE people SET salary = 0 RETURNING (SELECT json_array([x:1]) FROM (SELECT 1 x, code x)) AS pair"], guard: public}
   - {name: yearly, sql: ["UPDATE people SET code = NULL RETURNING name, salary * 12"], guard: public}
   - {name: reset, sql: ["UPDATE people SET salary = 0 RETURNING salary"], guard: public}`
-	out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, yaml))
+	out, _, _ := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml))
 	for _, want := range []string{
 		`"rename": it can change rows that its user cannot query`, `entity "tally" has no queries`, "do not know a row's code",
 	} {
@@ -33,7 +33,7 @@ mutations:
 	}
 
 	yaml = strings.NewReplacer("writable:", "write: name = $actor.id, writable:", "from: people}", "from: people, columns: [id]}").Replace(yaml)
-	out, _, _ = tw(t, nil, "doctor", "-c", writeConfig(t, yaml))
+	out, _, _ = tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml))
 	wantInText(t, out, "people.code without the row's key")
 	wantInText(t, out, `"second": the origin of "pair" is unknown`)
 	wantInText(t, out, `"yearly": every caller gets its expression or view over people.salary`)
@@ -85,12 +85,12 @@ mutations: [{name: rename, entity: doc, update: {name: $name}, guard: public}]
 queries:
   - {name: shared, entity: doc, where: id IN (SELECT doc FROM links WHERE code = $code), guard: public}
   - {name: folder, entity: folder, include: {same: {one: folder, by: {id: id}, include: {front: {one: doc, by: {id: cover}}}}}, guard: public}`
-	out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, yaml))
+	out, _, _ := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml))
 	for _, want := range []string{`links has no index on ("doc")`, `folders has no index on ("cover")`, "links.code counts as a secret"} {
 		wantInText(t, out, want)
 	}
 
-	out, _, _ = tw(t, nil, "doctor", "-c", writeConfig(t, yaml+"\n  - {name: doc, entity: doc, where: id = $id, guard: public}"))
+	out, _, _ = tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml+"\n  - {name: doc, entity: doc, where: id = $id, guard: public}"))
 	if strings.Contains(out, "responses of mutations") {
 		t.Errorf("advice although another query has all rows and columns:\n%s", out)
 	}
@@ -110,7 +110,7 @@ queries:
 mutations:
   - {name: rename, entity: person, update: {name: $name}, guard: public}
 `)
-		out, _, _ := tw(t, nil, "doctor", "-c", config)
+		out, _, _ := tw(t, nil, "doctor", "--verbose", "-c", config)
 		wantInText(t, out, "do not know a row's code")
 		if strings.Contains(out, "do not know a row's team") {
 			t.Errorf("doctor takes team for unique:\n%s", out)

@@ -44,8 +44,8 @@ func TestRowSecurityInTheConfiguration(t *testing.T) {
 	config := writeConfig(t, yaml)
 
 	grant := "GRANT " + role + " TO " + db.role
-	out, _, err := tw(t, nil, "doctor", "-c", config)
-	if wantInText(t, out, `FAIL  entity "note"`, "FAIL  sql mutations with row_security", "fix: "+grant); err == nil {
+	out, _, err := tw(t, nil, "doctor", "--verbose", "-c", config)
+	if wantInText(t, out, `also: entity "note"`, "FAIL  sql mutations with row_security", "fix: "+grant); err == nil {
 		t.Error("doctor passes although the role cannot be assumed")
 	}
 	db.super(grant)
@@ -59,7 +59,7 @@ func TestRowSecurityInTheConfiguration(t *testing.T) {
 	db.super("GRANT UPDATE (title) ON notes TO " + role)
 	wantInText(t, mustRun(t, initAsReader...), "update: {title: $title}}")
 	const evaluated = `evaluates its policies: policy "org"`
-	wantInText(t, mustRun(t, "doctor", "--strict", "-c", config), `entity "note": its policies are translated`, evaluated)
+	wantInText(t, mustRun(t, "doctor", "--strict", "--verbose", "-c", config), `entity "note": its policies are translated`, evaluated)
 	if types := mustRun(t, "types", "-c", config); !strings.Contains(types, "title") || strings.Contains(types, "readonly salary") {
 		t.Errorf("the types have a column that the role may not read, or lack one:\n%s", types)
 	}
@@ -67,10 +67,10 @@ func TestRowSecurityInTheConfiguration(t *testing.T) {
 	guarded := yaml + `channels: [{pattern: "memo.{id}", guard: authenticated, row: {entity: memo}}]`
 	guarded = strings.Replace(guarded, "writable: [title]", "writable: [title], write: id IN VISIBLE memo", 1)
 	db.sql("CREATE POLICY timed ON memos AS RESTRICTIVE USING (now() > '2020-01-01')")
-	wantInText(t, mustRun(t, "doctor", "-c", writeConfig(t, guarded)), `warn  channels[0] "memo.{id}": the row guard admits nobody`,
+	wantInText(t, mustRun(t, "doctor", "--verbose", "-c", writeConfig(t, guarded)), `warn  channels[0] "memo.{id}": the row guard admits nobody`,
 		`warn  mutation "addNote" always fails under the present row-level security`)
 	accepting := strings.Replace(guarded, "row: {entity: memo}", "row: {entity: memo, every: 10s}", 1)
-	if out := mustRun(t, "doctor", "-c", writeConfig(t, accepting)); strings.Contains(out, "admits nobody") {
+	if out := mustRun(t, "doctor", "--verbose", "-c", writeConfig(t, accepting)); strings.Contains(out, "admits nobody") {
 		t.Errorf("a row guard with every is closed:\n%s", out)
 	}
 	db.sql("DROP POLICY timed ON memos")
@@ -103,7 +103,7 @@ func TestRowSecurityInTheConfiguration(t *testing.T) {
 	s.want(reloadKey, "GET /metrics", http.StatusOK, `tidewire_row_security_plan{entity="note",plan="evaluated"} 1`)
 
 	db.sql("ALTER POLICY own ON notes USING (EXISTS (SELECT FROM notes))")
-	mustRun(t, "doctor", "-c", config)
+	mustRun(t, "doctor", "--verbose", "-c", config)
 	if _, _, err := tw(t, nil, "doctor", "--strict", "-c", config); err == nil {
 		t.Error("doctor --strict passes although a policy fails")
 	}

@@ -45,7 +45,8 @@ mutations:
 		for _, column := range reported {
 			wantInText(t, out, "links."+column+" holds Unix seconds")
 		}
-		if n := strings.Count(out, "write $now.s in the rule"); n != len(reported) {
+		wantInText(t, out, "write $now.s in the rule")
+		if n := strings.Count(out, " holds Unix seconds"); n != len(reported) {
 			t.Errorf("%d warnings, want %d:\n%s", n, len(reported), out)
 		}
 	}

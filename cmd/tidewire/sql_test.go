@@ -72,12 +72,12 @@ func TestSQLSetsAndAggregatesInYAML(t *testing.T) {
 func TestDoctorsIndexesSatisfyIt(t *testing.T) {
 	onBothDatabases(t, reportsDDL, func(t *testing.T, config string, sql func(string)) {
 		file := writeConfig(t, config+reports)
-		out, _, err := tw(t, nil, "doctor", "-c", file)
+		out, _, err := tw(t, nil, "doctor", "--verbose", "-c", file)
 		wantParts(t, out, err, "members (id, user_id, project_id) by user_id", `"members" ("user_id")`, `"comments" ("task_id")`, `"tasks" ("points" DESC`, `"tasks" ("project_id")`, `"tasks" ("title")`)
 		for _, fix := range regexp.MustCompile(`CREATE INDEX.*`).FindAllString(out, -1) {
 			sql(fix)
 		}
-		if out, _, err = tw(t, nil, "doctor", "-c", file); err != nil || strings.Contains(out, "INDEX") || strings.Contains(out, "IDENTITY") {
+		if out, _, err = tw(t, nil, "doctor", "--verbose", "-c", file); err != nil || strings.Contains(out, "INDEX") || strings.Contains(out, "IDENTITY") {
 			t.Errorf("after the fixes: %v\n%s", err, out)
 		}
 	})
@@ -91,7 +91,7 @@ func TestDoctorAdvisesOnCollationAndIdentityAndChangesNothing(t *testing.T) {
 		t.Skip("this PostgreSQL was built without ICU")
 	}
 	db.sql(`ALTER TABLE tasks ALTER id TYPE text COLLATE "en-x-icu"`)
-	if out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, db.config(reports))); strings.Contains(out, "IDENTITY FULL") {
+	if out, _, _ := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, db.config(reports))); strings.Contains(out, "IDENTITY FULL") {
 		t.Errorf("with a table that the server can index:\n%s", out)
 	}
 	const manyComments = "UPDATE pg_class SET reltuples = 1e8 WHERE oid = 'comments'::regclass"
@@ -106,7 +106,7 @@ func TestDoctorAdvisesOnCollationAndIdentityAndChangesNothing(t *testing.T) {
 	db.want("SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'pg_temp%'", "0")
 	db.sql("ALTER TABLE comments ADD twice integer GENERATED ALWAYS AS (2 * id) STORED")
 	db.super(manyComments)
-	if out, _, _ := tw(t, nil, "doctor", "-c", file); strings.Contains(out, "IDENTITY FULL") != (db.sql("SHOW server_version_num") < "18") {
+	if out, _, _ := tw(t, nil, "doctor", "--verbose", "-c", file); strings.Contains(out, "IDENTITY FULL") != (db.sql("SHOW server_version_num") < "18") {
 		t.Errorf("with a generated column:\n%s", out)
 	}
 }

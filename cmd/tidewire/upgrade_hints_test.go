@@ -39,7 +39,7 @@ func TestDoctorNamesChangedBehaviorAndTablesThatRereadAllResults(t *testing.T) {
 		ALTER TABLE pages ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON pages USING ((SELECT count(*) FROM seats) < 4)`)
 	client := "client_of_" + db.role
 	db.super("CREATE ROLE " + client + " ROLE " + db.role + "; GRANT SELECT ON pages, seats TO " + client)
-	out := mustRun(t, "doctor", "-c", writeConfig(t, "database: "+db.url+`
+	out := mustRun(t, "doctor", "--verbose", "-c", writeConfig(t, "database: "+db.url+`
 postgres: {read_connections: 4, row_security: {role: `+client+`}}
 entities: [{name: page, from: pages, row_security: true, evaluate_policies: true}]
 queries: [{name: pages, entity: page, guard: authenticated}]`))

@@ -33,7 +33,7 @@ func TestDoctorChecksRequireAndWritable(t *testing.T) {
 	required := configOf(", require: $id IN WRITABLE project AND $team IN VISIBLE team")
 	mustRun(t, "check", "--strict", "-c", required)
 	wantInText(t, mustRun(t, "doctor", "-c", required),
-		`channels[0] "project.{id}": entity "project" has no rule for updates`, `mutation "rename": entity "project" has no rule for updates`)
+		`channels[0] "project.{id}": entity "project" has no rule for updates`, `also: mutation "rename"`)
 	wantInText(t, mustRun(t, "types", "-c", required), "team: number")
 }
 

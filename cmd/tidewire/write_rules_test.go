@@ -44,7 +44,7 @@ mutations:
 func TestWriteRulesSeeTheStateBeforeTheWrite(t *testing.T) {
 	onBothDatabases(t, membershipDDL, func(t *testing.T, config string, _ func(string)) {
 		config += membershipYAML(t, "")
-		if out, _, err := tw(t, nil, "doctor", "-c", writeConfig(t, config)); err != nil || !strings.Contains(out, `"tasks": dependent`) {
+		if out, _, err := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, config)); err != nil || !strings.Contains(out, `"tasks": dependent`) {
 			t.Fatal(err, out)
 		}
 		s := serve(t, config, nil)

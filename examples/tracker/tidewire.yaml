@@ -11,8 +11,8 @@ rules:
   - {name: owner, args: [project], where: $project IN (SELECT id FROM projects WHERE owner_id = $actor.id)}
 
 entities:
-  - {name: user, from: users}
-  - {name: label, from: labels}
+  - {name: user, from: users, visible: "TRUE"}
+  - {name: label, from: labels, visible: "TRUE"}
   - name: project
     from: projects
     visible: member(id, $actor.id)

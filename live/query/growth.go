@@ -17,14 +17,8 @@ import (
 // own rows, or what the input and the shown rows lead to.
 func (q *Query) wideWatches() (wide []*Watch) {
 	onScreen := map[*Watch]bool{} // Its rows are linked to the input or to the parents of an include.
-	isPin := func(n *node) bool { return (n.op == opEq || n.op == opIn) && n.col2 < 0 }
 	for _, w := range q.watches {
-		hasFewValues := func(column int) bool {
-			return w.Query.where.requires(func(n *node) bool {
-				set, ofWatch := w.setOf(n)
-				return isPin(n) && n.col == column && !(ofWatch && slices.Contains(wide, q.watches[set.watch]))
-			})
-		}
+		hasFewValues := func(column int) bool { return q.hasFewValues(w, column, wide) }
 		onScreen[w] = w.Query.where.requires(func(n *node) bool {
 			if set, ofWatch := w.setOf(n); ofWatch {
 				earlier := q.watches[set.watch]
@@ -39,6 +33,25 @@ func (q *Query) wideWatches() (wide []*Watch) {
 		}
 	}
 	return wide
+}
+
+func isPin(n *node) bool { return (n.op == opEq || n.op == opIn) && n.col2 < 0 }
+
+// hasFewValues reports whether a watch limits a column to values that come from no wide watch.
+func (q *Query) hasFewValues(w *Watch, column int, wide []*Watch) bool {
+	return w.Query.where.requires(func(n *node) bool {
+		set, ofWatch := w.setOf(n)
+		return isPin(n) && n.col == column && !(ofWatch && slices.Contains(wide, q.watches[set.watch]))
+	})
+}
+
+func columnsWhere(t *row.Table, holds func(column int) bool) (columns []int) {
+	for column := range t.Columns {
+		if holds(column) {
+			columns = append(columns, column)
+		}
+	}
+	return columns
 }
 
 func isKey(t *row.Table, column int) bool { return len(t.Key) == 1 && t.Key[0] == column }
@@ -89,9 +102,11 @@ func (s splitter) cost() rulecost.Report {
 
 // addWatches reports the wide tables of the rules in q. usual is the cause if there is no other.
 func (s *costSurvey) addWatches(q *Query, entity string, usual rulecost.Cause) {
-	for _, w := range q.wideWatches() {
+	wide := q.wideWatches()
+	for _, w := range wide {
 		if w.source.inRule && !w.Statement {
-			s.add(rulecost.Growth{Entity: entity, Table: w.source.table, Cause: s.causeOf(q, w, usual)})
+			pinned := columnsWhere(w.source.table, func(column int) bool { return q.hasFewValues(w, column, wide) })
+			s.add(rulecost.Growth{Entity: entity, Table: w.source.table, Cause: s.causeOf(q, w, usual), Pinned: pinned})
 		}
 	}
 }
@@ -151,14 +166,22 @@ func (s *costSurvey) addProof(n *Nested, root *Query) {
 		s.Lookups = append(s.Lookups, sqlinfo.Lookup{Table: n.parent.Table, For: rows.For, Reads: n.parent.Reads, Equal: n.Parent})
 	}
 	if proof.Wide {
-		s.add(rulecost.Growth{Entity: entity, Table: n.Query.Table, Cause: rulecost.WideLink})
+		pinned := columnsWhere(n.Query.Table, func(column int) bool {
+			return n.Query.where.requires(func(test *node) bool { return isPin(test) && test.col == column })
+		})
+		s.add(rulecost.Growth{Entity: entity, Table: n.Query.Table, Cause: rulecost.WideLink, Pinned: pinned})
 	}
 }
 
+// add reports a table once for each rule and cause, with the columns that all those reads pin.
 func (s *costSurvey) add(g rulecost.Growth) {
-	if !slices.Contains(s.Growing, g) {
-		s.Growing = append(s.Growing, g)
+	for i, known := range s.Growing {
+		if known.Entity == g.Entity && known.Table == g.Table && known.Cause == g.Cause {
+			s.Growing[i].Pinned = slices.DeleteFunc(known.Pinned, func(column int) bool { return !slices.Contains(g.Pinned, column) })
+			return
+		}
 	}
+	s.Growing = append(s.Growing, g)
 }
 
 // recording returns a catalog that notes the answers of c, and one that gives only those.

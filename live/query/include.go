@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
@@ -16,8 +17,8 @@ import (
 
 // Bounds of the includes of one query.
 const (
-	maxIncludes     = 32
-	maxIncludeDepth = 3
+	maxIncludes     = sqlinfo.MaxIncludes
+	maxIncludeDepth = sqlinfo.MaxIncludeDepth
 )
 
 // Include adds related rows, or an aggregate of them, to each row of a result. It has only the rows

@@ -65,7 +65,7 @@ func TestDoctorFailsOnlyForWritesThatNeedTheGrant(t *testing.T) {
 		dir := t.TempDir()
 		config := "addr: 127.0.0.1:0\n" + readText(t, filepath.Join(folder, "tidewire.yaml")) + moreMutations
 		check(t, os.WriteFile(filepath.Join(dir, "tidewire.yaml"), []byte(config), 0o600))
-		out, err := tidewireCommand(t, dir, url, "doctor", "-c", "tidewire.yaml").CombinedOutput()
+		out, err := tidewireCommand(t, dir, url, "doctor", "--verbose", "-c", "tidewire.yaml").CombinedOutput()
 		return string(out), err
 	}
 	wantIn := func(out string, parts ...string) {
@@ -82,7 +82,7 @@ func TestDoctorFailsOnlyForWritesThatNeedTheGrant(t *testing.T) {
 	if err != nil {
 		t.Errorf("doctor: %v, want success:\n%s", err, out)
 	}
-	wantIn(out, `warn  entity "note"`, grant, `warn  query "past": a literal`, `warn  query "published": a literal`)
+	wantIn(out, `warn  entity "note"`, grant, `warn  query "past": a literal`, `also: query "published"`)
 
 	out, err = doctor(`  - {name: byDefault, entity: note, insert: {id: $id}, guard: authenticated}
   - {name: byTrigger, entity: note, update: {pinned: $pinned}, guard: authenticated}
@@ -90,5 +90,5 @@ func TestDoctorFailsOnlyForWritesThatNeedTheGrant(t *testing.T) {
 	if err == nil {
 		t.Error("doctor passes although two mutations need the role")
 	}
-	wantIn(out, `FAIL  mutation "byDefault"`, `FAIL  mutation "byTrigger"`, `ok    mutation "addNote"`, grant)
+	wantIn(out, `FAIL  mutation "byDefault"`, `also: mutation "byTrigger"`, `ok    mutation "addNote"`, grant)
 }

@@ -139,9 +139,13 @@ func (a *Advisor) profile(ctx context.Context, t *row.Table) (*sqlinfo.Profile, 
 }
 
 // Growth returns a finding for each rule of a query whose cost grows with the tenant. It is a
-// warning if [Advisor.Check] has found the rule's table to be large.
-func (a *Advisor) Growth(q *query.Query) (found []finding.Finding) {
+// warning if [Advisor.Check] has found the rule's table to be large. isUnique reports whether some
+// columns identify a row.
+func (a *Advisor) Growth(q *query.Query, isUnique func(*row.Table, []int) bool) (found []finding.Finding) {
 	for _, g := range rulecost.Of(q).Growing {
+		if isUnique(g.Table, g.Pinned) {
+			continue
+		}
 		f := finding.Finding{Code: CodeGrowth, Severity: finding.Hint, Subject: q.Definition.Name, Fix: g.Cause.Fix}
 		f.Message = fmt.Sprintf("query %q: %s", q.Definition.Name, g)
 		if p := a.profiles[g.Table.Name]; p != nil && p.Rows >= largeTable {

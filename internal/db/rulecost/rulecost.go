@@ -23,6 +23,9 @@ type Growth struct {
 	Entity string
 	Table  *row.Table
 	Cause  Cause
+	// Pinned are the columns that have few values in the kept rows. If they include a unique index,
+	// which the compiler does not know, nothing grows.
+	Pinned []int
 }
 
 // String says what grows, and why.

@@ -8,3 +8,9 @@ const (
 	// keep the same.
 	MaxCommonRows = 64
 )
+
+// Bounds of the includes of one query.
+const (
+	MaxIncludes     = 32
+	MaxIncludeDepth = 3
+)

@@ -1,7 +1,7 @@
 // Package accesslint finds declarations with which clients could widen their own access, or learn
 // what an entity hides.
 //
-// It needs no database, and judges conditions by the names in them. It finds rules that are
+// It opens no database, and judges conditions by the names in them. It finds rules that are
 // missing, and cannot prove that a rule is right. Mutations with call are not examined, and
 // those with sql only for what they return and for whether anything checks their rows.
 package accesslint
@@ -61,12 +61,12 @@ func Check(cfg config.Config) (warnings []finding.Finding) {
 			continue
 		}
 		for _, column := range w.inputs {
-			if parent := l.uncheckedParent(w, column); parent != "" {
+			if parent := l.uncheckedParent(w, column); parent != "" && !slices.Contains(w.stored, column) {
 				warnings = append(warnings, mutationNamed(m.Name).warn(CodeReference,
 					fmt.Sprintf("clients can point %s at a row of %q that they cannot see", column, parent),
-					fmt.Sprintf("require %q IN VISIBLE %s in the write or %s rule of entity %q; "+
+					fmt.Sprintf("require %q IN VISIBLE %s in the %s rule of entity %q; "+
 						"if the reference is optional, require (%[1]q IS NULL OR %[1]q IN VISIBLE %[2]s)",
-						column, parent, w.operation, m.Entity)))
+						column, parent, w.ruleKey(), m.Entity)))
 			}
 		}
 	}
@@ -131,6 +131,7 @@ type write struct {
 	entity    config.Entity
 	operation string
 	inputs    []string // columns that the client sets
+	stored    []string // those of the inputs that come from the row of an earlier step
 	claims    []string // columns set from a claim other than the id, or from a fresh key
 	condition condition
 }
@@ -155,11 +156,25 @@ func newWrite(m config.Mutation, e config.Entity) write {
 	for _, column := range slices.Sorted(maps.Keys(values)) {
 		if value, _ := values[column].(string); clientInput.MatchString(value) && value != "$now" {
 			w.inputs = append(w.inputs, column)
+			if value == storedValue {
+				w.stored = append(w.stored, column)
+			}
 		} else if isClaim(value) || value == freshKey {
 			w.claims = append(w.claims, column)
 		}
 	}
 	return w
+}
+
+// ruleKey returns the key of the entity's rule that judges the new values.
+func (w write) ruleKey() string {
+	switch e := w.entity; {
+	case w.operation == "update" && e.UpdateCheck != "":
+		return "update_check"
+	case w.operation == "update" && e.Update != "", w.operation == "insert" && e.Insert != "":
+		return w.operation
+	}
+	return "write"
 }
 
 // requiredOfColumns returns the require of a mutation with each input replaced by the column that
@@ -197,6 +212,20 @@ func (l *linter) privileged(test condition) bool {
 	return (slices.Contains(all, "select") || slices.ContainsFunc(all, isClaim)) && slices.ContainsFunc(all, authority.MatchString)
 }
 
+// administers reports whether a test is privileged, or is an IN WRITABLE of an entity that only
+// owners or some roles may update. entered has the entities on the way, so that a cycle ends.
+func (l *linter) administers(test condition, entered []string) bool {
+	name := unquote(test.at(len(test) - 2))
+	if test.at(len(test)-1) != forUpdate || test.at(0) == "not" || slices.Contains(entered, name) {
+		return l.privileged(test)
+	}
+	e := l.entities[name]
+	return conditionOf(cmp.Or(e.Update, e.Write)).requires(func(inner condition) bool {
+		ownsRow := slices.Contains(inner, actorID) && slices.ContainsFunc(inner, authority.MatchString)
+		return ownsRow || l.administers(inner, append(entered, name))
+	})
+}
+
 // personal reports whether a test depends on the actor.
 func (l *linter) personal(test condition) bool {
 	return slices.ContainsFunc(l.expand(test), func(t string) bool { return t == "visible" || isActor(t) })
@@ -209,6 +238,9 @@ func (l *linter) free(w write, column string) bool {
 
 // escalation describes how a write changes who has access, or returns "".
 func (l *linter) escalation(w write) string {
+	if w.condition.requires(func(test condition) bool { return l.administers(test, nil) }) {
+		return ""
+	}
 	table := tableOf(w.entity)
 	holdsRoles := peopleTable.MatchString(table)
 	for _, r := range l.reads[table] {
@@ -236,7 +268,6 @@ func (l *linter) unrestricted(w write, r read) string {
 		}
 	}
 	switch {
-	case w.condition.requires(l.privileged):
 	case w.operation == "delete" && (r.negated || !w.condition.requires(l.personal)):
 		return "delete from"
 	case w.operation == "insert" && !r.negated && !r.columns.mentions("id") && !slices.ContainsFunc(slices.Concat(w.inputs, w.claims), r.columns.mentions):

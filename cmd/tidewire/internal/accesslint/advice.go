@@ -17,7 +17,6 @@ func Advise(cfg config.Config) (all []finding.Finding) {
 		p := &prober{cfg: cfg, subject: declaration{"query", q.Name}, open: openGuard.MatchString(q.Guard)}
 		p.query(q)
 		all = append(all, p.found...)
-		all = append(all, ambiguousIncludes(cfg, p.subject, q.Entity, q.Include)...)
 	}
 	for _, m := range plainWrites(cfg) {
 		all = append(all, probingWrite(cfg, m)...)
@@ -47,6 +46,14 @@ func includedEntity(include config.Include) string {
 
 func hasName(list []string, name string) bool {
 	return slices.ContainsFunc(list, func(item string) bool { return strings.EqualFold(item, name) })
+}
+
+// AmbiguousIncludes is for a command without a database. With one, the foreign keys decide.
+func AmbiguousIncludes(cfg config.Config) (found []finding.Finding) {
+	for _, q := range cfg.Queries {
+		found = append(found, ambiguousIncludes(cfg, declaration{"query", q.Name}, q.Entity, q.Include)...)
+	}
+	return found
 }
 
 // ambiguousIncludes finds each one include whose short by could name a column of either side. An

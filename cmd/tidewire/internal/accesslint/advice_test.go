@@ -10,7 +10,7 @@ import (
 
 // advise returns the problems, each followed by "!" if it is a leak.
 func advise(q config.Query, m config.Mutation) (problems string) {
-	for _, a := range accesslint.Advise(config.Config{
+	cfg := config.Config{
 		Rules: []config.Rule{
 			{Name: "earns", Args: []string{"n"}, Where: "salary > $n"},
 			{Name: "member", Args: []string{"o"}, Where: "$o IN (SELECT org FROM staff WHERE name = $actor.id)"},
@@ -22,7 +22,8 @@ func advise(q config.Query, m config.Mutation) (problems string) {
 			{Name: "tag", From: "tags"},
 		},
 		Queries: []config.Query{q}, Mutations: []config.Mutation{m},
-	}) {
+	}
+	for _, a := range append(accesslint.Advise(cfg), accesslint.AmbiguousIncludes(cfg)...) {
 		problems += a.Message
 		if a.Code == accesslint.CodeLeak {
 			problems += "!"

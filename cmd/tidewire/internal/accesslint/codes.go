@@ -8,6 +8,9 @@ import (
 
 // These codes mean that a client can widen its access, or read hidden data.
 const (
+	CodeOpen         = "TABLE_WITHOUT_RULE"
+	CodeWrongTable   = "RULE_WRONG_TABLE"
+	CodeUngrouped    = "RULE_WITHOUT_PARENTHESES"
 	CodeEscalation   = "ACCESS_ESCALATION"
 	CodeReference    = "REFERENCE_UNCHECKED"
 	CodeUnruled      = "MUTATION_WITHOUT_RULE"
@@ -25,6 +28,7 @@ const (
 
 // These codes are risks that may be intended.
 const (
+	CodeIgnoresActor  = "RULE_IGNORES_ACTOR"
 	CodeSuspect       = "CONDITION_SUSPECT"
 	CodeProbe         = "HIDDEN_DATA_PROBE"
 	CodeReturning     = "RETURNING_UNRESTRICTED"

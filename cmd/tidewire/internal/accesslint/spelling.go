@@ -109,6 +109,9 @@ func spellList[T any](items []T, separator string, spellItem func(T) condition) 
 	return append(c, ")")
 }
 
+// forUpdate is the token that follows IN VISIBLE entity in the spelling of IN WRITABLE.
+const forUpdate = "for update"
+
 func spellTest(t syntax.Test) condition {
 	subqueries := spellList(t.Selects, "union", func(s *syntax.Selection) condition { return spellSelection(s, t.Op) })
 	if t.Op == "exists" {
@@ -122,7 +125,9 @@ func spellTest(t syntax.Test) condition {
 		return append(left, "is", "null")
 	case t.Op == "set":
 		return append(left, "in", "set", spellName(t.Set))
-	case len(t.Selects) > 0 && t.Selects[0].ByKey: // IN WRITABLE implies IN VISIBLE.
+	case len(t.Selects) > 0 && t.Selects[0].ByKey && t.Selects[0].From[0].Writable:
+		return append(left, "in", "visible", spellName(t.Selects[0].From[0].Name.Text), forUpdate)
+	case len(t.Selects) > 0 && t.Selects[0].ByKey:
 		return append(left, "in", "visible", spellName(t.Selects[0].From[0].Name.Text))
 	case len(t.Selects) > 0:
 		return slices.Concat(left, condition{"in"}, subqueries)

@@ -13,6 +13,9 @@ const (
 	// freshKey stands for the key that the server has just generated for a new row. No other user
 	// has rights that depend on it yet.
 	freshKey = "$new.key"
+	// storedValue stands for the key or an unchanged column of a row that an earlier step has
+	// written. The client may have chosen that row, but only among those that its rules allow.
+	storedValue = "$_stored"
 )
 
 // plainWrites returns the writes of all mutations, with the values that only steps have replaced by
@@ -54,16 +57,20 @@ func resolved(values map[string]any, earlier []config.Step) map[string]any {
 func referenced(reference string, earlier []config.Step) any {
 	name, column, _ := strings.Cut(reference, ".")
 	i := slices.IndexFunc(earlier, func(s config.Step) bool { return s.Name == name })
-	if i < 0 || earlier[i].Insert == nil {
+	if i < 0 {
 		return anyInput
 	}
-	v, set := earlier[i].Insert[column]
+	s := earlier[i]
+	v, set := s.Insert[column]
+	isUpdated := s.Update[column] != nil || s.Upsert[column] != nil
 	text, _ := v.(string)
 	stem := strings.TrimSuffix(strings.ToLower(strings.ReplaceAll(column, "_", "")), "id")
-	looksLikeKey := stem == "" || stem == "uu" || strings.EqualFold(stem, earlier[i].Entity)
+	looksLikeKey := stem == "" || stem == "uu" || strings.EqualFold(stem, s.Entity)
 	switch {
-	case strings.HasPrefix(text, "$new."), !set && looksLikeKey:
+	case strings.HasPrefix(text, "$new."), s.Insert != nil && !set && looksLikeKey:
 		return freshKey
+	case looksLikeKey && (!set || clientInput.MatchString(text)), !set && !isUpdated:
+		return storedValue
 	case !set:
 		return anyInput
 	}

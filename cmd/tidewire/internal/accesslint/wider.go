@@ -61,7 +61,6 @@ func (v view) shows(column string) bool { return len(v.columns) == 0 || hasName(
 // admitsAllOf reports whether the view's guard allows everybody whom that of a mutation allows.
 func (v view) admitsAllOf(m config.Mutation) bool {
 	own, other := strings.TrimSpace(v.query.Guard), strings.TrimSpace(m.Guard)
-	isPublic := func(guard string) bool { return guard == "public" || guard == "true" }
 	return isPublic(own) || own == other && own != config.ByApp || openGuard.MatchString(own) && !isPublic(other)
 }
 

@@ -2,14 +2,22 @@ package checks
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // access finds the declarations with which clients could widen their access or learn hidden data.
 func (x *examination) access(context.Context) {
+	x.found(accesslint.Open(x.cfg)...)
+	x.found(accesslint.Ungrouped(x.cfg)...)
 	x.found(accesslint.Check(x.cfg)...)
 	x.found(accesslint.Unruled(x.cfg)...)
 	x.found(accesslint.Wider(x.cfg)...)
@@ -20,6 +28,62 @@ func (x *examination) access(context.Context) {
 	x.found(accesslint.Advise(x.cfg)...)
 }
 
+// openStatements finds the sql queries that show a table without a rule to all signed-in users.
+func (x *examination) openStatements(context.Context) {
+	for _, q := range x.declared.Plans {
+		i := slices.IndexFunc(x.cfg.Queries, func(c config.Query) bool { return c.Name == q.Definition.Name })
+		if i < 0 || q.Definition.SQL == "" {
+			continue
+		}
+		var tables []string
+		for _, l := range q.Lookups() {
+			tables = append(tables, l.Table.Table)
+		}
+		x.found(accesslint.OpenStatement(x.cfg, x.cfg.Queries[i], tables)...)
+	}
+}
+
+// wrongTables compares each IN VISIBLE and IN WRITABLE with the foreign keys.
+func (x *examination) wrongTables(ctx context.Context) {
+	readKeys := server.ForeignKeyReader(ctx, x.db)
+	if readKeys == nil {
+		return
+	}
+	var failure error
+	keysOf := func(table row.Name) []sqlinfo.ForeignKey {
+		keys, err := readKeys(table)
+		if err != nil {
+			failure = err
+		}
+		return keys
+	}
+	tables := map[string]*row.Table{"": nil}
+	describe := func(name string) *row.Table {
+		if _, known := tables[name]; !known {
+			tables[name] = x.tableNamed(ctx, name)
+		}
+		return tables[name]
+	}
+	x.found(accesslint.WrongTables(x.cfg, accesslint.Schema{Table: describe, ForeignKeys: keysOf})...)
+	if failure != nil {
+		x.failDatabase(failure)
+	}
+}
+
+// tableNamed describes a table of a condition. It returns nil after an error, which the declaration
+// with that condition reports.
+func (x *examination) tableNamed(ctx context.Context, name string) *row.Table {
+	if schema := dburl.Schema(string(x.cfg.Database)); schema != "" && !strings.Contains(name, ".") {
+		name = schema + "." + name
+	}
+	for _, spelling := range slices.Compact([]string{name, strings.ToLower(name)}) {
+		if t, err := x.db.Table(ctx, row.ParseName(x.db.Engine(), spelling)); err == nil {
+			return t
+		}
+	}
+	return nil
+}
+
 // OpensAccess reports whether a finding fails `tidewire check --strict`.
 func OpensAccess(f finding.Finding) bool {
 	switch f.Code {
@@ -27,7 +91,7 @@ func OpensAccess(f finding.Finding) bool {
 		accesslint.CodeLeak, accesslint.CodeSecondEntity, accesslint.CodeWider, accesslint.CodeDenyList, server.CodeKeyUnknown:
 		return true
 	}
-	return false
+	return isPlainLeak(f)
 }
 
 // MayBeIntended reports whether a warning passes even `tidewire doctor --strict`.

@@ -55,6 +55,8 @@ var list = []check{
 	{run: (*examination).openFiles, needs: probe},
 	{run: (*examination).streams, needs: probe},
 	{run: (*examination).cluster, needs: probe},
+	{run: (*examination).openStatements, needs: database},
+	{run: (*examination).wrongTables, needs: database},
 	{run: (*examination).queries, needs: database},
 	{run: (*examination).referenceCollations, needs: database},
 	{run: (*examination).postgresReferenceCollations, needs: database | onPostgres},
@@ -102,6 +104,8 @@ type Probing struct {
 	Stdin io.Reader
 	// Nodes is the size of the cluster, if the configuration has one.
 	Nodes int
+	// Verbose also reports each declaration that is in order, with its plan.
+	Verbose bool
 	// Given reports whether the file or the environment sets a key.
 	Given func(key string) bool
 	// Locate adds the line in the configuration to an error.

@@ -43,16 +43,19 @@ func isInterruption(f finding.Finding) bool {
 }
 
 // replace shows the findings, except hints, and announces the new ones. All become warnings: a
-// critical finding of a server means that clients fail now, which the node reports by itself.
+// critical finding of a server means that clients fail now, which the node reports by itself. The
+// hint that a rule ignores the actor is announced too, since it may be a leak.
 func (d *display) replace(found []finding.Finding) {
-	var warnings []finding.Finding
+	var warnings, hints []finding.Finding
 	for _, f := range found {
 		if f.Severity != finding.Hint {
 			warnings = append(warnings, f.As(finding.Warning))
+		} else if f.Code == accesslint.CodeIgnoresActor {
+			hints = append(hints, f)
 		}
 	}
 	d.show(forConsole(warnings))
-	for _, f := range warnings {
+	for _, f := range slices.Concat(warnings, hints) {
 		if !slices.Contains(d.announced, f) {
 			d.announced = append(d.announced, f)
 			d.announce(f)

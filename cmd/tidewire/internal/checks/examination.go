@@ -120,6 +120,13 @@ func (x *examination) passed(format string, args ...any) {
 	}
 }
 
+// planned is passed for a single declaration, which only a verbose report lists.
+func (x *examination) planned(format string, args ...any) {
+	if x.probing.Verbose {
+		x.passed(format, args...)
+	}
+}
+
 func (x *examination) detail(format string, args ...any) {
 	if !x.isLate() {
 		x.report.Detail(fmt.Sprintf(format, args...))

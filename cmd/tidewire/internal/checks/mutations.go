@@ -47,7 +47,7 @@ func (x *examination) mutationStatements(ctx context.Context) {
 				continue
 			}
 		}
-		x.passed("mutation %q", m.Name)
+		x.planned("mutation %q", m.Name)
 	}
 }
 

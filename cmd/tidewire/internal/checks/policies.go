@@ -24,12 +24,12 @@ func (x *examination) rowSecurity(ctx context.Context) {
 	for _, p := range x.node.RowSecurityPlans() {
 		switch rlsplan.Kind(p.Plan) {
 		case rlsplan.Translated:
-			x.passed("entity %q: its policies are translated", p.Entity)
+			x.planned("entity %q: its policies are translated", p.Entity)
 		case rlsplan.Evaluated:
-			x.passed("entity %q: PostgreSQL evaluates its policies: %s", p.Entity, p.Reason)
+			x.planned("entity %q: PostgreSQL evaluates its policies: %s", p.Entity, p.Reason)
 		case rlsplan.Closed:
 			if len(p.Findings) == 0 {
-				x.passed("entity %q: %s", p.Entity, p.Reason)
+				x.planned("entity %q: %s", p.Entity, p.Reason)
 			}
 		}
 		for _, f := range p.Findings {

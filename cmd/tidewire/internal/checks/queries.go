@@ -5,38 +5,40 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tidewire/tidewire/internal/db/advise"
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 )
+
+const codeReread = "QUERY_REREAD"
 
 func (x *examination) queries(ctx context.Context) {
 	advisor := advise.New(x.db)
+	unique := sync.OnceValue(func() uniqueKeys { return readUniqueKeys(ctx, x.db) })
 	for _, q := range x.declared.Plans {
 		x.timeInputs(q)
 		x.assumedInterval(x.cfg, q)
-		x.plan(ctx, advisor, q)
+		x.plan(ctx, advisor, q, unique)
 	}
 	x.responseNeeds(ctx, advisor)
 }
 
 // plan says how a query is kept up to date, what it reads, and what would make that cheaper.
-func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *query.Query) {
+func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *query.Query, unique func() uniqueKeys) {
 	name := q.Definition.Name
-	switch {
-	case q.Definition.Derived(), q.Role != "":
-		x.passed("query %q: %s, %s", name, q.Class, q.Reason)
-	case q.Class == query.Rerun:
-		x.warn("QUERY_REREAD", name,
-			fmt.Sprintf("query %q is re-read on changes, not updated in memory: %s", name, q.Reason),
-			"if its table changes often, rewrite that part; see docs/reference/query-language.md")
-	default:
-		x.passed("query %q: %s, table %s", name, q.Class, q.Table.Name)
+	if q.Definition.Derived() || q.Role != "" || q.Class == query.Rerun {
+		x.planned("query %q: %s, %s", name, q.Class, q.Reason)
+	} else {
+		x.planned("query %q: %s, table %s", name, q.Class, q.Table.Name)
 	}
-	for _, line := range advise.Plan(q) {
-		x.detail("%s", line)
+	if x.probing.Verbose {
+		for _, line := range advise.Plan(q) {
+			x.detail("%s", line)
+		}
 	}
 	for _, n := range q.AllNested() {
 		if n.Ambiguous {
@@ -45,8 +47,13 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 				"write by: {related_column: parent_column}, or declare the foreign key")
 		}
 	}
-	if strings.EqualFold(q.Definition.EntityVisible, rls.Closed) { // it reads no rows, so no index would help
+	if strings.EqualFold(q.Definition.EntityVisible, rls.Closed) { // it reads no rows, so it costs nothing
 		return
+	}
+	if q.Class == query.Rerun && !q.Definition.Derived() && q.Role == "" {
+		x.warn(codeReread, name,
+			fmt.Sprintf("query %q is re-read on changes, not updated in memory: %s", name, q.Reason),
+			"if its table changes often, rewrite that part; see docs/reference/query-language.md")
 	}
 	found, err := advisor.Check(ctx, q)
 	if err != nil {
@@ -54,9 +61,7 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 			fmt.Sprintf("query %q: cannot check indexes: %v", name, err),
 			"check that the database is available and its schema matches the query")
 	}
-	for _, f := range advisor.Growth(q) {
-		x.found(f)
-	}
+	x.found(advisor.Growth(q, func(t *row.Table, columns []int) bool { return unique().identify(t, columns) })...)
 	x.advise(name, found)
 }
 

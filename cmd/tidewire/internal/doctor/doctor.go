@@ -4,7 +4,6 @@ package doctor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 
@@ -41,9 +40,10 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return o.Locate(err)
 	}
-	r := &report{out: o.Out}
+	r := &report{out: o.Out, verbose: o.Verbose}
 	r.Passed("configuration: " + o.File)
 	checks.All(ctx, s, o.Config, o.Probing, r)
+	r.finish()
 	switch {
 	case slices.ContainsFunc(r.found, isCritical):
 		return ErrUnwell
@@ -62,18 +62,3 @@ func isIncomplete(f finding.Finding) bool { return f.Code == checks.CodeIncomple
 func failsStrictRun(f finding.Finding) bool {
 	return f.Severity == finding.Warning && !checks.MayBeIntended(f)
 }
-
-// report is a [checks.Report] that prints each line at once, since a later check may take long.
-type report struct {
-	out   io.Writer
-	found []finding.Finding
-}
-
-func (r *report) Found(f finding.Finding) {
-	r.found = append(r.found, f)
-	fmt.Fprint(r.out, f.Text())
-}
-
-func (r *report) Passed(text string) { fmt.Fprint(r.out, finding.Line("ok", text)) }
-
-func (r *report) Detail(text string) { fmt.Fprint(r.out, finding.Line("", text)) }

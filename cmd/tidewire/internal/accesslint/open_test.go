@@ -1,0 +1,147 @@
+package accesslint_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/finding"
+)
+
+// commentsWith returns a configuration with more keys of the entity comment, and more declarations.
+// In those, AUTH stands for the usual guard.
+func commentsWith(t *testing.T, keys, declarations string) config.Config {
+	t.Helper()
+	text := `database: sqlite:app.db
+rules:
+  - {name: mine, args: [u], where: $u = $actor.id}
+  - {name: loop, args: [u], where: loop($u)}
+sets: [{name: myCards, sql: SELECT id FROM cards}]
+entities:
+  - {name: card, from: cards, visible: owner = $actor.id}
+  - {name: topic, from: topics, visible: "TRUE", write: owner = $actor.id}
+  - {name: comment, from: comments, ` + keys + "}\n" + strings.ReplaceAll(declarations, "AUTH", "guard: authenticated")
+	cfg, err := config.Decode([]byte(text), func(string) string { return "" }, nil)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	return cfg
+}
+
+func codesOf(found []finding.Finding) string {
+	var codes []string
+	for _, f := range found {
+		codes = append(codes, f.Code)
+	}
+	return strings.Join(codes, " ")
+}
+
+func TestTablesThatAllUsersReach(t *testing.T) {
+	const open, hint = accesslint.CodeOpen, accesslint.CodeIgnoresActor
+	query := func(keys string) string { return "queries: [{name: q, " + keys + "}]\n" }
+	mutation := func(keys string) string { return "mutations: [{name: m, " + keys + "}]\n" }
+	list, remove := query("AUTH, entity: comment, where: card_id = $card"), mutation("AUTH, entity: comment, delete: true")
+	public := query("guard: public, entity: comment")
+	for _, c := range []struct{ keys, declarations, want string }{
+		{"", "", ""},
+		{"", list + remove, open},
+		{`visible: "TRUE"`, list + remove, ""},
+		{`visible: "FALSE"`, list + remove, ""},
+		{"visible: card_id IN VISIBLE card", list + remove, ""},
+		{"visible: card_id IN SET myCards", list, ""},
+		{"visible: topic_id IN WRITABLE topic", list, ""},
+		{"visible: mine(author)", list, ""},
+		{"policy: row.author == actor.id", list, ""},
+		{"policy: row.shown", list, hint},
+		{"visible: deleted_at IS NULL", list + remove, hint},
+		{"visible: $actor.id IS NOT NULL", list, hint},
+		{"visible: topic_id IN VISIBLE topic", list, hint},
+		{"visible: loop(author)", list, hint},
+		{"write: mine(author)", list, open},
+		{"write: mine(author)", remove, ""},
+		{"update: mine(author)", remove, open},
+		{"", public, ""},
+		{"", public + remove, open},
+		{"", public + mutation("guard: public, entity: comment, delete: true"), ""},
+		{"", query("AUTH, entity: comment, where: author = $actor.id"), ""},
+		{"", query(`guard: 'actor.claims.admin == true', entity: comment`), ""},
+		{"", query(`guard: 'actor.id != "" && input.card > 0', entity: comment`), open},
+		{"", query(`guard: "false", entity: comment`), ""},
+		{"", query("AUTH, from: notes"), open},
+		{"", query(`AUTH, from: notes, visible: "TRUE"`), ""},
+		{"", query("AUTH, entity: card, include: {c: {many: comment, by: card_id}}"), ""},
+		{"", query("AUTH, entity: topic, include: {c: {many: comment, by: topic_id}}"), open},
+		{"", query("AUTH, entity: topic, include: {c: {many: comment, through: 'VISIBLE card (a, b)'}}"), ""},
+		{"", query("AUTH, sql: SELECT id FROM comments"), open},
+		{"", query("AUTH, sql: SELECT c.id FROM comments c JOIN cards ON cards.id = card_id"), ""},
+		{"", query("AUTH, sql: SELECT id FROM perhaps_a_view"), ""},
+		{"", mutation("AUTH, entity: comment, delete: true, require: $card IN VISIBLE card"), ""},
+		{"", mutation("AUTH, entity: comment, delete: true, where: author = $actor.id"), ""},
+		{"", mutation("AUTH, entity: comment, insert: {author: $author}"), open},
+		{"", mutation("AUTH, entity: comment, insert: {author: $actor.id}"), ""},
+		{"", mutation("AUTH, entity: comment, update: {author: $actor.id}"), open},
+		{"", mutation("AUTH, entity: comment, upsert: {id: $id, author: $actor.id}"), open},
+		{"", mutation("AUTH, steps: [{entity: comment, key: {id: $id}, delete: true}]"), open},
+		{"", mutation("AUTH, steps: [{entity: comment, key: {id: $actor.id}, delete: true}]"), ""},
+		{"", mutation("AUTH, sql: [DELETE FROM comments WHERE id = $id]"), open},
+		{"", mutation("AUTH, sql: [DELETE FROM comments WHERE author = $actor.id]"), ""},
+	} {
+		if got := codesOf(accesslint.Open(commentsWith(t, c.keys, c.declarations))); got != c.want {
+			t.Errorf("%s with %s: got %q, want %q", c.keys, c.declarations, got, c.want)
+		}
+	}
+}
+
+func TestMissingParenthesesThatLoseTheActor(t *testing.T) {
+	for rule, want := range map[string]bool{
+		"org = $actor.org AND a OR b":                                               true,
+		"a OR b AND card_id IN VISIBLE card":                                        true,
+		"c AND (mine(author) AND a OR b)":                                           true,
+		"org IN (SELECT org FROM members WHERE mine(who) AND role = 1 OR role = 2)": true,
+		"org = $actor.org AND (a OR b)":                                             false,
+		"(org = $actor.org AND a) OR b":                                             false,
+		"org = $actor.org AND a OR mine(author)":                                    false,
+		"org = $actor.org AND (mine(author) AND a OR b)":                            false,
+		"mine(author) OR a IS TRUE OR b BETWEEN 1 AND 2":                            false,
+		"mine(author) AND org IN (SELECT id FROM orgs WHERE a AND b OR c)":          false,
+	} {
+		if got := accesslint.Ungrouped(commentsWith(t, fmt.Sprintf("visible: %q", rule), "")); (got != nil) != want {
+			t.Errorf("%s: got %v, want a warning: %t", rule, got, want)
+		}
+	}
+}
+
+func TestWritableParentCountsAsItsUpdateRule(t *testing.T) {
+	const inSpace = "id IN (SELECT space_id FROM members WHERE user_id = $actor.id"
+	for _, c := range []struct{ ofSpace, test, want string }{
+		{inSpace + " AND role = 'admin')", "IN WRITABLE", ""},
+		{"owner_id = $actor.id", "IN WRITABLE", ""},
+		{"owner_id = $actor.id", "IN VISIBLE", accesslint.CodeEscalation},
+		{"owner_id = $actor.id", "NOT IN WRITABLE", accesslint.CodeEscalation},
+		{inSpace + ")", "IN WRITABLE", accesslint.CodeEscalation},
+		{"id IN WRITABLE space", "IN WRITABLE", accesslint.CodeEscalation},
+	} {
+		got := codesOf(accesslint.Check(config.Config{
+			Entities: []config.Entity{
+				{Name: "space", From: "spaces", Visible: inSpace + ")", Write: c.ofSpace},
+				{Name: "member", From: "members", Write: "space_id " + c.test + " space"},
+			},
+			Mutations: []config.Mutation{{Entity: "member", Guard: "authenticated", Update: map[string]any{"role": "$role"}}},
+		}))
+		if got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestRowOfAnEarlierStepIsNoUncheckedReference(t *testing.T) {
+	for value, want := range map[string]string{"$step.card.id": "", "$step.card.number": accesslint.CodeReference} {
+		cfg := commentsWith(t, "visible: mine(author)", `mutations: [{name: m, AUTH, steps: [
+  {name: card, entity: card, upsert: {number: $n}, on: [number]}, {entity: comment, insert: {card_id: `+value+`}}]}]`)
+		if got := codesOf(accesslint.Check(cfg)); got != want {
+			t.Errorf("%s: got %q, want %q", value, got, want)
+		}
+	}
+}
