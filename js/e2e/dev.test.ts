@@ -357,6 +357,8 @@ describe('tidewire dev', () => {
       }
     }
 
+    await page.getByRole('button', { name: 'tasks', exact: true }).click()
+    await shows('#view').toContain('Enter a user id')
     await select('tasks', '1')
     await shows('#view-error').toMatch(/TOPIC_FORBIDDEN.*Fix: View as/s)
     await shows('#rejections').toContain('tasks')

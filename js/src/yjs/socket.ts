@@ -123,9 +123,11 @@ export class DocumentSocket {
     if (!this.#allowed || this.#members.size === 0) return
     const { url, WebSocket = globalThis.WebSocket } = this.#client._options
     const base = new URL(String(url).replace(/^ws/, 'http'), globalThis.location?.href)
+    // React Native's URL would append a relative path, and not replace the last segment.
+    const address = base.href.replace(/[^/?#]*([?#].*)?$/, 'hocuspocus?notices&lineage')
     let socket: WebSocket
     try {
-      socket = new WebSocket(new URL('hocuspocus?notices&lineage', base).href.replace(/^http/, 'ws'), [])
+      socket = new WebSocket(address.replace(/^http/, 'ws'), [])
     } catch (error) {
       this.#fail(String(error))
       return
