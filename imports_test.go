@@ -51,7 +51,7 @@ var standalone = map[string][]string{
 	"ackbus":  {"wire"},
 	"client":  {"wire", "presence", "live/row", "internal/backoff", "internal/claims", "internal/fault", "internal/nested", "internal/rawjson", "internal/rowedit"},
 	"console": {},
-	"demo":    {root, "auth", "stream", "storage/sqlite", "live/query", "live/row", "internal/exact"},
+	"demo":    {root, "auth", "client/durable", "stream", "storage/sqlite", "live/query", "live/row", "internal/exact"},
 	"ws":      {"hub", "auth", "internal/backoff", "internal/budget", "internal/exact", "internal/testenv"},
 }
 

@@ -37,7 +37,7 @@ CREATE TRIGGER IF NOT EXISTS cards_title BEFORE UPDATE OF title ON cards WHEN le
 BEGIN SELECT RAISE(ABORT, 'a title has 1 to 80 characters'); END;`
 )
 
-// openBoard opens the file in a folder. A new file gets the table and some cards.
+// openBoard opens the file in a folder. A new file gets the tables and some cards.
 func openBoard(ctx context.Context, dir string, log *slog.Logger) (db *sqlite.Database, path string, err error) {
 	path = filepath.Join(dir, "board.db")
 	if db, err = sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Logger: log}); err != nil {
@@ -50,6 +50,9 @@ func openBoard(ctx context.Context, dir string, log *slog.Logger) (db *sqlite.Da
 		}
 		if err == nil {
 			_, err = tx.Exec(boardRules)
+		}
+		if err == nil {
+			err = createProjectTables(tx)
 		}
 		return err
 	})

@@ -1,8 +1,10 @@
-// Package demo is the program behind `tidewire demo`. It serves one page from its own node: a
-// shared room with live cursors, a roster, reactions and a feed, and a board that follows a table
-// in SQLite.
+// Package demo is the program behind `tidewire demo`. It serves three pages from its own node.
 //
-// Each page is a guest with its own token, which it fetches and renews by itself, as the page of an
+// The first shows two users of one project, in which one rule governs a board, a chat, a note and a
+// streamed reply. Begin with project.go, which declares all that, and web/project, which is the
+// page. The second is a shared room with live cursors, and the third shows tabs on one connection.
+//
+// Each page fetches and renews its tokens by itself, as the page of an
 // application would. The key that signs tokens, the histories of the rooms and the board are in a
 // folder for temporary files. So pages survive a restart of the server.
 package demo
@@ -36,12 +38,8 @@ import (
 //go:embed all:dist
 var dist embed.FS
 
-// The token of a page expires soon, so that the demo shows its renewal. The token for the terminal
-// lasts long enough to be copied.
-const (
-	tokenLife         = 2 * time.Minute
-	terminalTokenLife = 24 * time.Hour
-)
+// The token of a page expires soon, so that the demo shows its renewal.
+const tokenLife = 2 * time.Minute
 
 // Options configures the demo.
 type Options struct {
@@ -63,23 +61,14 @@ type Options struct {
 	Ready func(url string)
 }
 
-// welcome is printed when the demo serves, with the address, the API key, a token and the board's
-// file.
+// welcome is printed when the demo serves, with the address, the API key and the database's file.
 const welcome = `Tidewire demo on %[1]s
 
-Open it in two windows, and %[1]s/tabs.html?mode=coordinated in five tabs. To take part from a terminal:
+Open that address. Then change the database, and watch the page follow:
 
-  tidewire sub demo.lobby --url %[1]s --token %[3]s
-  tidewire pub demo.lobby '{"kind":"say","text":"hello"}' --url %[1]s --key %[2]s
+  sqlite3 %[3]s "UPDATE tasks SET lane = 'done'"
 
-The board is the table cards in %[4]s. Change it from outside, and follow it:
-
-  sqlite3 %[4]s "UPDATE cards SET title = 'Seen at once' WHERE id = 1"
-  tidewire query board --url %[1]s --token %[3]s
-
-API key  %[2]s
-Token    %[3]s (for a day)
-Stop     Ctrl-C
+The API key is %[2]s. Stop with Ctrl-C.
 
 `
 
@@ -101,6 +90,11 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer func() { _ = cards.Close() }()
+	outside, err := sqlite.OpenDatabase(file, sqlite.DatabaseOptions{Logger: o.Logger})
+	if err != nil {
+		return fmt.Errorf("demo: %w", err)
+	}
+	defer func() { _ = outside.Close() }()
 	node, err := newNode(secret, key, cards, o)
 	if err != nil {
 		return err
@@ -109,7 +103,10 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return fmt.Errorf("demo: listen: %w", err)
 	}
-	handler, err := newHandler(node, secret, o.Cluster == nil)
+	url := "http://" + l.Addr().String()
+	app := &backend{db: outside, node: node, secret: secret, replies: newReplies(ctx, url, key)}
+	defer app.replies.close()
+	handler, err := newHandler(node, app, o.Cluster == nil)
 	if err != nil {
 		return err
 	}
@@ -117,12 +114,7 @@ func Run(ctx context.Context, o Options) error {
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(l) }()
 
-	url := "http://" + l.Addr().String()
-	token, err := guestToken(secret, "guest-terminal", terminalTokenLife)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(o.Stdout, welcome, url, key, token, file)
+	fmt.Fprintf(o.Stdout, welcome, url, key, file)
 	if o.Ready != nil {
 		o.Ready(url)
 	}
@@ -197,6 +189,9 @@ func newNode(secret []byte, key string, cards *sqlite.Database, o Options) (*tid
 	if err != nil {
 		return nil, err
 	}
+	if err := declareProject(node); err != nil {
+		return nil, err
+	}
 	if err := declareBoard(node); err != nil {
 		return nil, err
 	}
@@ -225,7 +220,7 @@ func buildID() string {
 	return hex.EncodeToString(h.Sum(nil)[:6])
 }
 
-func newHandler(node *tidewire.Node, secret []byte, alone bool) (http.Handler, error) {
+func newHandler(node *tidewire.Node, app *backend, alone bool) (http.Handler, error) {
 	files, err := fs.Sub(dist, "dist")
 	if err != nil {
 		return nil, fmt.Errorf("demo: %w", err)
@@ -236,7 +231,11 @@ func newHandler(node *tidewire.Node, secret []byte, alone bool) (http.Handler, e
 	for _, path := range []string{"/healthz", "/readyz", "/metrics"} {
 		mux.Handle(path, node)
 	}
-	mux.HandleFunc("/demo/session", func(w http.ResponseWriter, r *http.Request) { serveSession(w, r, secret) })
+	mux.Handle("/demo/project/", app.handler())
+	for _, device := range []string{"/demo/ann", "/demo/bob"} { // See web/project/user.ts.
+		mux.Handle(device+"/v1/", http.StripPrefix(device, node))
+	}
+	mux.HandleFunc("/demo/session", func(w http.ResponseWriter, r *http.Request) { serveSession(w, r, app.secret) })
 	mux.HandleFunc("/demo/tide", func(w http.ResponseWriter, _ *http.Request) { serveTide(w, node) })
 	if !alone {
 		mux.HandleFunc("/tabs.html", func(w http.ResponseWriter, _ *http.Request) {
@@ -249,6 +248,9 @@ func newHandler(node *tidewire.Node, secret []byte, alone bool) (http.Handler, e
 		w.Header().Set("Cache-Control", "no-cache")
 		w.Header().Set("ETag", tag)
 		w.Header().Set("Content-Security-Policy", "default-src 'self'; connect-src 'self' ws: wss:; style-src 'self'; img-src 'self' data:")
+		if r.URL.Path == "/" { // Another origin must not get its buttons pressed in a frame.
+			w.Header().Set("X-Frame-Options", "DENY")
+		}
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		pages.ServeHTTP(w, r)
 	})

@@ -40,7 +40,7 @@ const (
 const demoNodesWelcome = `
 Tidewire demo on http://%s: %d nodes that share one store
 
-Open it in two windows and move the mouse. Then kill a node: both cursors go on, and
+Open /room.html in two windows and move the mouse. Then kill a node: both cursors go on, and
 nobody leaves. The node is started again.
 
 Stop     Ctrl-C

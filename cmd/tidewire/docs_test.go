@@ -20,9 +20,9 @@ import (
 // notRun are the examples of the documentation that no test here runs, by their page and first
 // line, with the reason.
 var notRun = map[string]string{
-	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080 in two windows":                                   "packaging/module_test.go installs it, and make test runs both commands in browsers",
-	"docs/operations/install.md: sudo apt install ./dist/tidewire_0.1.0_linux_amd64.deb      # or: dnf install, with the rpm": "packaging/linux_test.go does the same",
-	"docs/operations/install.md: [Service]": "packaging/linux_test.go does the same",
+	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080":                                                                "packaging/module_test.go installs it, and make test runs both commands in browsers",
+	"docs/operations/install.md: sudo apt install ./dist/tidewire_0.1.0_linux_amd64.deb      # or: dnf install, with the rpm":               "packaging/linux_test.go does the same",
+	"docs/operations/install.md: [Service]":                                                                                                 "packaging/linux_test.go does the same",
 	"docs/benchmarks.md: npm install --prefix DIR --ignore-scripts @rocicorp/zero@1.11.3   # with Node.js 24":                               "a benchmark",
 	"docs/operations/install.md: docker build --tag tidewire --file packaging/Dockerfile dist/image":                                        "packaging/container_test.go does the same",
 	"docs/operations/install.md: kubectl create secret generic tidewire --from-literal=JWT_SECRET=… --from-literal=SHOP_KEY=…":              "packaging/kubernetes_test.go reads the manifests",
@@ -388,10 +388,11 @@ func runShell(t *testing.T, script string, variables ...string) string {
 	return string(out)
 }
 
-// The README's configuration, with a token made as it says, shows and writes one organization only.
+// The README's configuration, with a token made as it says, serves only the members of a project.
 func TestTheReadmeWorksAsAWhole(t *testing.T) {
 	t.Parallel()
-	path, _ := sqliteFile(t, documented)
+	path, _ := sqliteFile(t, documented+`; INSERT INTO projects (id) VALUES (7);
+		INSERT INTO members (project_id, user_id) VALUES (7, 'ann'); INSERT INTO tasks (id, project_id) VALUES (1, 7)`)
 	var yaml string
 	for _, e := range in(t, "yaml") {
 		if e.page == "README.md" {
@@ -400,20 +401,23 @@ func TestTheReadmeWorksAsAWhole(t *testing.T) {
 	}
 	e := env{"JWT_SECRET": jwtSecret}
 	s := serve(t, yaml, e)
-	for org, allowed := range map[string]bool{"org=acme": true, "org=other": false} {
-		token, _, err := tw(t, e, "token", "-c", file(t, "tidewire.yaml", yaml), "--subject", "ann", "--claim", org)
+	for user, allowed := range map[string]bool{"ann": true, "eve": false} {
+		token, _, err := tw(t, e, "token", "-c", file(t, "tidewire.yaml", yaml), "--subject", user)
 		if err != nil {
 			t.Fatal(err)
 		}
 		token = strings.TrimSpace(token)
 		status := runShell(t, `curl -s -o /dev/null -w '%{http_code}' -H "Authorization: Bearer $TOKEN" -H "Idempotency-Key: key-$$" \
-			-d '{"input":{"id":1,"title":"Ship it"}}' `+s.url+"/v1/mutations/renameCard", "TOKEN="+token)
+			-d '{"input":{"id":1,"title":"Ship it"}}' `+s.url+"/v1/mutations/renameTask", "TOKEN="+token)
 		if (status == "200") != allowed {
-			t.Errorf("%s: renameCard returned %s", org, status)
+			t.Errorf("%s: renameTask returned %s", user, status)
 		}
-		rows, _, err := tw(t, nil, "query", "board", "--input", `{"board":7}`, "--once", "--url", s.url, "--token", token)
+		if _, _, err := tw(t, nil, "pub", "chat.7", "1", "--url", s.url, "--token", token); (err == nil) != allowed {
+			t.Errorf("%s: publishing returned %v", user, err)
+		}
+		rows, _, err := tw(t, nil, "query", "tasks", "--input", `{"project":7}`, "--once", "--url", s.url, "--token", token)
 		if err != nil || strings.Contains(rows, "Ship it") != allowed || !allowed && rows != "" {
-			t.Errorf("%s: rows = %q, %v", org, rows, err)
+			t.Errorf("%s: rows = %q, %v", user, rows, err)
 		}
 	}
 }

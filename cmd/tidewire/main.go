@@ -57,7 +57,7 @@ type cli struct {
 	Dev     devCmd     `cmd:"" help:"Run a development server that trusts local clients, and open its start page."`
 	Init    initCmd    `cmd:"" help:"Create a configuration, from an existing database if there is one."`
 	Check   checkCmd   `cmd:"" help:"Validate the configuration without a database or secrets."`
-	Demo    demoCmd    `cmd:"" help:"Run the demo: a shared room in the browser."`
+	Demo    demoCmd    `cmd:"" help:"Run the demo: two users and one rule, in the browser."`
 	Serve   serveCmd   `cmd:"" help:"Run the server."`
 	Sub     subCmd     `cmd:"" help:"Subscribe to a channel and print its messages as JSON lines."`
 	Pub     pubCmd     `cmd:"" help:"Publish to a channel."`

@@ -197,7 +197,7 @@ describe('the demo', () => {
     await poll(received).toContainEqual(expect.stringMatching(/^[1-9]/))
     await a.page.click('#copy')
     await poll(copy).toContain('Copied')
-    expect(await a.page.evaluate(() => navigator.clipboard.readText())).toBe(`${server.url}/#${room}`)
+    expect(await a.page.evaluate(() => navigator.clipboard.readText())).toBe(`${server.url}/room.html#${room}`)
     const [popup] = await Promise.all([context.waitForEvent('page'), a.page.click('.actions .open-window')])
     await popup.waitForSelector('html[data-connection="connected"]')
     await poll(() => a.people()).toContainEqual(`${await a.name} | you | 2 windows`)

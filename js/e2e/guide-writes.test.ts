@@ -19,7 +19,9 @@ entities:
 queries:
   - {name: board, entity: card, where: board_id = $board, order: position, guard: public}
   - {name: todos, entity: todo, guard: public}
+  - {name: tasks, entity: card, where: board_id = $project, guard: public}
 mutations:
+  - {name: renameTask, entity: card, update: {title: $title}, guard: public}
   - {name: renameCard, entity: card, update: {title: $title}, conflict: server-wins, guard: public}
   - {name: attach, steps: [{entity: card, key: {id: $card}, update: {title: $path}}], guard: public}
   - {name: createTodo, entity: todo, insert: {title: $title, done: $done}, guard: public}`

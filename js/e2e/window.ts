@@ -17,7 +17,7 @@ export class Window {
   static async open(context: BrowserContext, server: DemoServer, { room = 'lobby', before }: { room?: string; before?: (page: Page) => unknown } = {}): Promise<Window> {
     const window = new Window(await context.newPage())
     await before?.(window.page)
-    await window.page.goto(`${server.url}/#${room}`)
+    await window.page.goto(`${server.url}/room.html#${room}`)
     await window.inRoom()
     await window.page.locator('#board[data-kind="live"]').waitFor()
     return window

@@ -1,6 +1,6 @@
 // Builds the pages that the server embeds: the demo's, demo/web into demo/dist, and the start page with the client that the server serves, console/web into console/dist. The same
 // sources give the same bytes.
-import { copyFileSync, mkdirSync, rmSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { buildId } from './build-id.mjs'
@@ -17,6 +17,8 @@ const shared = {
   alias: {
     tidewire: path('js/src/index.ts'),
     'tidewire/local': path('js/src/local/index.ts'),
+    'tidewire/react': path('js/src/react.ts'),
+    'tidewire/yjs/react': path('js/src/yjs/react.ts'),
     'tidewire/crosstab': path('js/src/crosstab/index.ts'),
     'tidewire/crosstab/tidewire': path('js/src/crosstab/tidewire.ts'),
   },
@@ -38,7 +40,38 @@ async function pages(folder, entryPoints, copied, options = {}) {
 }
 
 const demo = path('demo/web/')
-await pages('demo', { app: `${demo}main.ts`, tabs: `${demo}tabs.ts`, worker: path('js/src/crosstab/worker/index.ts'), style: `${demo}style.css` }, ['index.html', 'tabs.html', 'icon.svg'])
+await pages('demo', { app: `${demo}main.ts`, tabs: `${demo}tabs.ts`, worker: path('js/src/crosstab/worker/index.ts'), style: `${demo}style.css` }, ['index.html', 'room.html', 'tabs.html', 'icon.svg'])
+
+const withReact = {
+  tsconfigRaw: { compilerOptions: { jsx: 'react-jsx' } },
+  nodePaths: [path('js/node_modules')],
+  define: { ...shared.define, 'process.env.NODE_ENV': '"production"' },
+  minifyIdentifiers: true,
+  legalComments: 'inline', // React's license
+}
+
+const project = await build({
+  ...shared,
+  ...withReact,
+  loader: { '.yaml': 'text' },
+  entryPoints: { project: `${demo}project/main.tsx` },
+  outdir: path('demo/dist'),
+  absWorkingDir: path('js'),
+  metafile: true,
+})
+writeFileSync(path('demo/dist/licenses.txt'), licensesOf(project.metafile))
+
+/** Returns the licenses of the npm packages in a bundle. */
+function licensesOf({ inputs }) {
+  const folders = new Set(Object.keys(inputs).flatMap((file) => /.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []))
+  const texts = [...folders].sort().map((folder) => {
+    const read = (file) => readFileSync(path(`js/${folder}/${file}`), 'utf8')
+    const { name, license } = JSON.parse(read('package.json'))
+    const file = readdirSync(path(`js/${folder}`)).find((file) => /^license/i.test(file))
+    return `${name}\n\n${file ? read(file).trim() : license}\n`
+  })
+  return texts.join('\n')
+}
 
 // The served client loads its HTTP transports on demand, from its own path: see console.ServeClient.
 const fallbackApart = {
@@ -63,10 +96,4 @@ await pages('console', { tidewire: `${console}tidewire.ts`, fallback: path('js/s
 })
 
 const admin = path('cmd/tidewire/internal/adminui/web/')
-await pages('cmd/tidewire/internal/adminui', { app: `${admin}main.tsx`, style: `${admin}style.css` }, ['index.html'], {
-  tsconfigRaw: { compilerOptions: { jsx: 'react-jsx' } },
-  nodePaths: [path('js/node_modules')],
-  define: { 'process.env.NODE_ENV': '"production"' },
-  minifyIdentifiers: true,
-  legalComments: 'inline', // React's license
-})
+await pages('cmd/tidewire/internal/adminui', { app: `${admin}main.tsx`, style: `${admin}style.css` }, ['index.html'], withReact)
