@@ -2,6 +2,7 @@ package keyreuse
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"path"
 	"time"
@@ -12,7 +13,8 @@ import (
 )
 
 // Data that is older than its row guard has no records. Without one, an undo looks like a reuse,
-// and a missed reuse like an undo. So it gets them once for each pattern.
+// and a missed reuse like an undo. So it gets them once for each pattern, and again when its table
+// gains a time of creation.
 
 // backfillRetry is the pause after a failure, since each attempt searches the store anew.
 const backfillRetry = time.Minute
@@ -21,9 +23,8 @@ var errNoFeed = errors.New("the change feed is down")
 
 // runBackfills returns when ctx ends.
 func (l *Ledger) runBackfills(ctx context.Context) {
-	done := map[string]bool{}
 	for received(ctx, l.backfillDue) {
-		err := l.backfillAll(ctx, done)
+		err := l.backfillAll(ctx)
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
@@ -33,7 +34,7 @@ func (l *Ledger) runBackfills(ctx context.Context) {
 	}
 }
 
-func (l *Ledger) backfillAll(ctx context.Context, done map[string]bool) error {
+func (l *Ledger) backfillAll(ctx context.Context) error {
 	l.mu.Lock()
 	hasBegun := l.position != ""
 	l.mu.Unlock()
@@ -43,18 +44,23 @@ func (l *Ledger) backfillAll(ctx context.Context, done map[string]bool) error {
 	var errs []error
 	for _, rule := range l.allRules() {
 		keeper := l.opts.Keepers[rule.Kind]
-		if done[rule.Scope] || rule.isFormer || !keeper.isSwept() || keeper.isInMemory() {
-			continue
+		if !rule.isFormer && keeper.isSwept() && !keeper.isInMemory() {
+			errs = append(errs, l.backfill(ctx, rule, keeper))
 		}
-		err := l.backfill(ctx, rule, keeper)
-		done[rule.Scope] = err == nil
-		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
 func (l *Ledger) backfill(ctx context.Context, rule *followedRule, keeper *Keeper) error {
+	b, err := l.basisOf(ctx, rule)
+	if err != nil {
+		return err
+	}
+	isDated := b != nil && b.isDated
 	marker := logs.RecordPrefix + "backfilled/" + path.Base(rowID{scope: rule.Scope}.logName())
+	if isDated {
+		marker += "-dated"
+	}
 	if stored, err := loadFrom(ctx, keeper.Store, marker); stored.Data != nil || err != nil {
 		return err
 	}
@@ -62,7 +68,7 @@ func (l *Ledger) backfill(ctx context.Context, rule *followedRule, keeper *Keepe
 	if err != nil {
 		return err
 	}
-	record := func(ctx context.Context, id rowID) error { return l.backfillLog(ctx, id, keeper) }
+	record := func(ctx context.Context, id rowID) error { return l.backfillLog(ctx, id, keeper, isDated) }
 	if err := reviseFound(ctx, dataSearch{followedPattern{rule, audience}, keeper}.searchLogs, record); err != nil {
 		return err
 	}
@@ -71,13 +77,16 @@ func (l *Ledger) backfill(ctx context.Context, rule *followedRule, keeper *Keepe
 	return err
 }
 
-func (l *Ledger) backfillLog(ctx context.Context, id rowID, keeper *Keeper) error {
+func (l *Ledger) backfillLog(ctx context.Context, id rowID, keeper *Keeper, isDated bool) error {
 	if l.guards.WithoutFeed() {
 		return errNoFeed
 	}
-	if stored, err := loadFrom(ctx, keeper.Store, id.logName()); stored.Data != nil || err != nil {
+	stored, err := loadFrom(ctx, keeper.Store, id.logName())
+	var o owner
+	isRecorded := json.Unmarshal(stored.Data, &o) == nil && (!isDated || o.Created != creation{})
+	if isRecorded || err != nil {
 		return err
 	}
-	_, err := l.settle(ctx, id, backfilling)
+	_, err = l.settle(ctx, id, backfilling)
 	return err
 }

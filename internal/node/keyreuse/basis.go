@@ -18,6 +18,8 @@ const basisLifetime = 30 * time.Second
 // basis says by what a row is compared with its record. It is immutable.
 type basis struct {
 	rowcheck.Basis
+	// isDated means that the table has a time of creation.
+	isDated bool
 	// hasSharedTime means that the time of creation is writable, or has a constant default.
 	hasSharedTime bool
 	// membersSource is a hash of the tables and columns of the memberships.
@@ -33,6 +35,7 @@ func isTimeColumn(c row.Column) bool {
 func newBasis(described rowcheck.Basis, loadedAt time.Time) *basis {
 	b := &basis{Basis: described, loadedAt: loadedAt}
 	for _, c := range b.Table.Columns {
+		b.isDated = b.isDated || isCreationColumn(c.Name)
 		if isCreationColumn(c.Name) && (slices.Contains(b.Writable, c.Name) || hasConstantDefault(c, b.Table.Engine)) {
 			b.hasSharedTime = true
 		}
@@ -116,5 +119,8 @@ func (l *Ledger) basisOf(ctx context.Context, rule *followedRule) (*basis, error
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.bases[rule.Entity] = loaded
+	if known != nil && loaded.isDated && !known.isDated {
+		notify(l.backfillDue)
+	}
 	return loaded, nil
 }

@@ -240,13 +240,16 @@ func (o *owner) lacksOnlyHashes(e rowEvent) bool {
 // the rule do not settle that, only an exact copy counts. Two rows without a time of creation can
 // be equal by chance, so they must not come with entirely different members either.
 func (o *owner) isRestoredBy(e rowEvent, audience rowcheck.Audience) bool {
+	hasSameRule := o.Columns.agreeOn(audience.Columns, e.columns)
+	// A record lacks the columns that a migration has added since its row was last used.
+	isMigratedCopy := len(o.Columns) > len(audience.Key) && o.lacksOnlyHashes(e) && (hasSameRule || o.isIdentifiedBy(e))
 	if !audience.Partial && !o.WithRelated {
-		return o.Columns.agreeOn(audience.Columns, e.columns)
+		return hasSameRule || isMigratedCopy
 	}
 	if (o.Created == creation{} || e.hasSharedTime) && areDisjoint(o.Grants, e.grants) {
 		return false
 	}
-	return o.Columns.agreeOn(slices.Collect(maps.Keys(e.columns)), e.columns)
+	return isMigratedCopy || o.Columns.agreeOn(slices.Collect(maps.Keys(e.columns)), e.columns)
 }
 
 // mayBeReplacedBy judges a row that the feed has not delivered.

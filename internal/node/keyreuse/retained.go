@@ -112,7 +112,7 @@ func errWithheld(kind string, o owner) error {
 	if o.isLastPresumed() {
 		cause = errMayHaveMoved
 	}
-	return &wire.Error{Code: wire.CodeTopicForbidden, Message: "this " + kind + " belongs to a deleted row with the same key", Err: cause}
+	return &wire.Error{Code: wire.CodeTopicForbidden, Message: "this " + kind + " belongs to a deleted row with the same key; a backend can delete or adopt it", Err: cause}
 }
 
 func errRecord(cause error) error {

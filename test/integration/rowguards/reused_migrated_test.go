@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
 const (
@@ -148,4 +149,51 @@ func openWithRecordedDocument(t *testing.T) *app.Database {
 	awaitRecord(t, db, "_tidewire_leftovers", "members")
 	n.stop()
 	return db
+}
+
+func TestUndoOfARowThatNobodyHasOpenedSinceAMigration(t *testing.T) {
+	testenv.Rare(t)
+	t.Parallel()
+	const restore = "INSERT INTO projects (id, name, org) VALUES (7, 'seven', 'acme')"
+	for name, c := range map[string]struct {
+		isDated                     bool
+		visible, member, user, want string
+	}{
+		"an undo":                  {false, isMember, addAnn, "ann", "secret"},
+		"another member":           {false, isMember, addEve, "eve", "deleted row"},
+		"a new rule":               {true, "color IS NULL", addAnn, "ann", "secret"},
+		"a new rule, and no proof": {false, "color IS NULL", addEve, "eve", "deleted row"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db, insert := openPostgres(t), restore
+			if c.isDated {
+				addCreationTime(db, importTime)
+				insert = "INSERT INTO projects VALUES (7, 'seven', 'acme', " + importTime + ")"
+			}
+			opts := leaveSecrets(t, db, isMember)
+			db.Exec(migrate)
+			n := startRetaining(t, db, c.visible, opts)
+			n.commitEach(db, []string{deleteSeven, insert, c.member})
+			n.wantBoth(c.user, c.want)
+		})
+	}
+}
+
+func TestNewCreatedAtProtectsRowsThatNobodyOpens(t *testing.T) {
+	t.Parallel()
+	db, store := openPostgres(t), openFile(t, sqlite.StreamOptions{})
+	opts := tidewire.Options{Streams: store}
+	n := startRetaining(t, db, inOrg, opts)
+	n.keepSecrets()
+	n.wantBoth("ann/acme", "secret")
+	n.stop()
+	db.Exec("ALTER TABLE projects ADD created_at timestamptz NOT NULL DEFAULT now()")
+	n = startRetaining(t, db, inOrg, opts)
+	for _, scope := range []string{"object project.{}", "stream reply.{}.{}"} {
+		testenv.Eventually(t, "a dated record", func() bool { return recordOfSeven(t, store, scope).Created != nil })
+	}
+	n.stop()
+	db.Exec(deleteSeven + ";" + foreignSeven)
+	startRetaining(t, db, inOrg, opts).wantBoth("eve/other", "deleted row")
 }

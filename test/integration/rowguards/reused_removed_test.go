@@ -46,19 +46,6 @@ func TestUndoKeepsTheDataForTheRemainingMembers(t *testing.T) {
 	})
 }
 
-// awaitMembers waits until the record of project 7 under a scope lists a number of members.
-func awaitMembers(t *testing.T, store stream.Store, scope string, want int) {
-	t.Helper()
-	log := fmt.Sprintf("%s%.16x", logs.RecordPrefix, sha256.Sum256([]byte(scope+"\x007")))
-	testenv.Eventually(t, fmt.Sprint("a record with ", want, " members"), func() bool {
-		var record struct{ Members struct{ Hashes []string } }
-		for _, entry := range must(stream.Last(t.Context(), store, log, 1)).Entries {
-			check(t, json.Unmarshal(entry.Data, &record))
-		}
-		return len(record.Members.Hashes) == want
-	})
-}
-
 // PostgreSQL's feed does not say which row has lost a membership with an id of its own.
 func TestUndoGivesARemovedMemberNoLaterData(t *testing.T) {
 	testenv.Rare(t)
@@ -70,9 +57,24 @@ func TestUndoGivesARemovedMemberNoLaterData(t *testing.T) {
 		n := shareWithEve(t, db, tidewire.Options{Streams: store})
 		n.commitEach(db, []string{removeEve})
 		n.appendNews()
-		awaitMembers(t, store, "stream reply.{}.{}", 2)
-		awaitMembers(t, store, "object project.{}", 2)
+		for _, scope := range []string{"object project.{}", "stream reply.{}.{}"} {
+			testenv.Eventually(t, "a record without Eve", func() bool { return len(recordOfSeven(t, store, scope).Members.Hashes) == 2 })
+		}
 		n.commitEach(db, []string{deleteSeven, equalSeven, addEve})
 		n.wantBoth("eve/other", "deleted row")
 	})
+}
+
+type storedRecord struct {
+	Created any
+	Members struct{ Hashes []string }
+}
+
+// recordOfSeven returns the record of project 7 under a scope.
+func recordOfSeven(t *testing.T, store stream.Store, scope string) (record storedRecord) {
+	log := fmt.Sprintf("%s%.16x", logs.RecordPrefix, sha256.Sum256([]byte(scope+"\x007")))
+	for _, entry := range must(stream.Last(t.Context(), store, log, 1)).Entries {
+		check(t, json.Unmarshal(entry.Data, &record))
+	}
+	return record
 }
