@@ -107,33 +107,41 @@ func (c *Caller) Close() { c.client.CloseIdleConnections() }
 
 // ask sends questions.
 func (c *Caller) ask(ctx context.Context, id string, questions any, header http.Header) (status int, answer []byte, err error) {
-	return c.postToBase(ctx, id, map[string]any{"ask": questions}, header)
+	r, err := c.postToBase(ctx, id, map[string]any{"ask": questions}, header)
+	return r.status, r.body, err
 }
 
 // postToBase posts to the backend's address as it is written, because some frameworks redirect a
 // path that lacks its trailing slash. Others redirect one that has it, so if nothing is there, the
 // other spelling is tried, and kept if it works.
-func (c *Caller) postToBase(ctx context.Context, id string, body any, header http.Header) (status int, answer []byte, err error) {
+func (c *Caller) postToBase(ctx context.Context, id string, body any, header http.Header) (r reply, err error) {
 	spellings := map[bool]*url.URL{false: c.base, true: c.base.JoinPath("")}
 	bare := c.bare.Load()
-	status, answer, err = c.post(ctx, spellings[bare], id, body, header)
-	nothingThere := status/100 == 3 || status == http.StatusNotFound || status == http.StatusMethodNotAllowed
+	r, err = c.post(ctx, spellings[bare], id, body, header)
+	nothingThere := r.status/100 == 3 || r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed
 	if !nothingThere || len(c.base.Path) < 2 || !strings.HasSuffix(c.base.Path, "/") {
-		return status, answer, err
+		return r, err
 	}
-	otherStatus, otherAnswer, otherErr := c.post(ctx, spellings[!bare], id, body, header)
-	if otherStatus/100 != 2 {
-		return status, answer, err
+	other, otherErr := c.post(ctx, spellings[!bare], id, body, header)
+	if other.status/100 != 2 {
+		return r, err
 	}
 	c.bare.Store(!bare)
-	return otherStatus, otherAnswer, otherErr
+	return other, otherErr
+}
+
+// reply is a response of the backend.
+type reply struct {
+	status int
+	header http.Header
+	body   []byte
 }
 
 // post sends a signed request.
-func (c *Caller) post(ctx context.Context, target *url.URL, id string, body any, header http.Header) (status int, answer []byte, err error) {
+func (c *Caller) post(ctx context.Context, target *url.URL, id string, body any, header http.Header) (r reply, err error) {
 	text, err := json.Marshal(body)
 	if err != nil {
-		return 0, nil, err
+		return r, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -147,7 +155,7 @@ func (c *Caller) post(ctx context.Context, target *url.URL, id string, body any,
 	}()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(text))
 	if err != nil {
-		return 0, nil, err
+		return r, err
 	}
 	at := strconv.FormatInt(time.Now().Unix(), 10)
 	req.Header = header
@@ -162,11 +170,11 @@ func (c *Caller) post(ctx context.Context, target *url.URL, id string, body any,
 	req.Header.Set("Webhook-Signature", strings.Join(signatures, " "))
 	resp, err := c.client.Do(req)
 	if err != nil {
-		return 0, nil, err
+		return r, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	answer, err = io.ReadAll(io.LimitReader(resp.Body, c.limit))
-	return resp.StatusCode, answer, err
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, c.limit))
+	return reply{resp.StatusCode, resp.Header, answer}, err
 }
 
 func sign(secret []byte, id, at string, body []byte) string {
@@ -216,11 +224,12 @@ func (m Mutation) Do(ctx context.Context, c *mutation.Call, _ time.Duration) (mu
 	whose := sha256.Sum256([]byte(c.Actor.ID))
 	key := hex.EncodeToString(whose[:8]) + "/" + c.Key
 	id := sha256.Sum256([]byte(key)) // the same for each retry, so that a receiver can deduplicate
-	status, body, err := m.Caller.post(ctx, m.Caller.base.JoinPath(m.Path), "msg_"+hex.EncodeToString(id[:16]), call{key, c.Name, c.Input, c.Before, actor(c.Actor)}, http.Header{"Idempotency-Key": {`"` + key + `"`}})
+	r, err := m.Caller.post(ctx, m.Caller.base.JoinPath(m.Path), "msg_"+hex.EncodeToString(id[:16]), call{key, c.Name, c.Input, c.Before, actor(c.Actor)}, http.Header{"Idempotency-Key": {`"` + key + `"`}})
 	if err != nil {
 		return mutation.Answer{}, unavailable(err)
 	}
-	body = bytes.TrimSpace(body)
+	status := r.status
+	body := bytes.TrimSpace(r.body)
 	switch {
 	case status >= 200 && status < 300:
 		if bytes.HasPrefix(body, []byte("<")) {

@@ -33,14 +33,31 @@ func (z *Authorizer) Webhook(ctx context.Context, b webhooks.Batch) error {
 		budget = min(budget, time.Until(deadline))
 	}
 	header := http.Header{timeoutHeader: {strconv.FormatInt(max(budget.Milliseconds(), 1), 10)}}
-	status, body, err := caller.postToBase(ctx, webhookID(b), b, header)
+	r, err := caller.postToBase(ctx, webhookID(b), b, header)
 	if request, ok := errors.AsType[*url.Error](err); ok {
 		return request.Err
 	}
 	if err != nil {
 		return err
 	}
-	return webhookResult(status, body, b.Events[len(b.Events)-1].Seq)
+	err = webhookResult(r.status, r.body, b.Events[len(b.Events)-1].Seq)
+	if failure, ok := errors.AsType[*webhooks.ResponseError](err); ok {
+		failure.RetryAfter = parseRetryAfter(r.header.Get("Retry-After"))
+	}
+	return err
+}
+
+// maxRetryAfter keeps a mistaken header from stopping the deliveries.
+const maxRetryAfter = 5 * time.Minute
+
+// parseRetryAfter returns the wait until a date or for some seconds, or zero for any other text.
+func parseRetryAfter(text string) time.Duration {
+	seconds, _ := strconv.ParseUint(text, 10, 32) // It saturates.
+	wait := time.Duration(seconds) * time.Second
+	if at, err := http.ParseTime(text); err == nil {
+		wait = max(0, time.Until(at))
+	}
+	return min(wait, maxRetryAfter)
 }
 
 // webhookID names the body of a request. Within an epoch, a number always stands for the same

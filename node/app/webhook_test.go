@@ -80,3 +80,25 @@ func TestWebhookNamesItsBodyAndItsBudget(t *testing.T) {
 		}
 	})
 }
+
+// busyBackend responds with its text in Retry-After.
+type busyBackend string
+
+func (b busyBackend) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {string(b)}}, Body: http.NoBody}, nil
+}
+
+func TestWebhookReportsRetryAfter(t *testing.T) {
+	withBackend(t, func(t *testing.T, z *Authorizer, _ *fakeBackend) {
+		in := func(d time.Duration) string { return time.Now().Add(d).UTC().Format(http.TimeFormat) }
+		for header, want := range map[string]time.Duration{
+			"5": 5 * time.Second, in(time.Minute): time.Minute, "99999999999999999999": maxRetryAfter,
+			"": 0, "-1": 0, "soon": 0, in(-time.Minute): 0,
+		} {
+			z.others.caller.client.Transport = busyBackend(header)
+			if got := webhooks.RetryAfter(z.Webhook(t.Context(), webhooks.TestBatch())); got != want {
+				t.Errorf("Retry-After %q gives %v, want %v", header, got, want)
+			}
+		}
+	})
+}

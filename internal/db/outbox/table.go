@@ -75,7 +75,12 @@ type Turn struct {
 	Handled []Event
 	// SetAside, if not nil, loses its number and is not sent for Delay.
 	SetAside *Event
-	Delay    time.Duration
+	// Skip is like SetAside, but does not count as a deferral.
+	Skip  *Event
+	Delay time.Duration
+	// Recall has the ids of skipped events that return to their places. The events behind them get
+	// new numbers.
+	Recall []string
 	// Limit is the most events to take.
 	Limit int
 }
@@ -134,6 +139,14 @@ func (tx *transaction) take(turn Turn) []Event {
 	if e := turn.SetAside; e != nil {
 		tx.run(`UPDATE {events} SET seq = NULL, due = $1, deferrals = deferrals + 1 WHERE id = $2 AND seq = $3`,
 			text(now+turn.Delay.Microseconds()), e.ID, text(e.Seq))
+	}
+	if e := turn.Skip; e != nil {
+		tx.run(`UPDATE {events} SET seq = NULL, due = $1 WHERE id = $2 AND seq = $3`, text(now+turn.Delay.Microseconds()), e.ID, text(e.Seq))
+	}
+	if turn.Recall != nil {
+		list, _ := json.Marshal(turn.Recall) // Strings always encode.
+		tx.run(`UPDATE {events} SET due = at WHERE deferrals = 0 AND id IN (SELECT value FROM {elements}($1))`, string(list))
+		tx.run(`UPDATE {events} SET seq = NULL WHERE seq IS NOT NULL`)
 	}
 	// The clock keeps numbers rising after the database has been restored from a backup.
 	last = max(last, now)

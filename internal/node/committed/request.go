@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/outbox"
@@ -36,8 +37,9 @@ const (
 )
 
 type outcome struct {
-	verdict verdict
-	handled int // how many of the first events
+	verdict    verdict
+	handled    int // how many of the first events
+	retryAfter time.Duration
 }
 
 // send makes one request, and keeps the lease meanwhile. It holds no connection to the database.
@@ -66,13 +68,13 @@ func (s *Service) send(ctx context.Context, table *outbox.Table, sender string, 
 		GotConn: func(httptrace.GotConnInfo) { connecting.Store(false) },
 	}), batch)
 	if err == nil {
-		return outcome{accepted, handled}
+		return outcome{verdict: accepted, handled: handled}
 	}
 	s.noteFailure(err)
 	if connecting.Load() || ctx.Err() != nil || isOutage(err) {
-		return outcome{unreachable, handled}
+		return outcome{unreachable, handled, webhooks.RetryAfter(err)}
 	}
-	return outcome{rejected, handled}
+	return outcome{rejected, handled, webhooks.RetryAfter(err)}
 }
 
 // eventStatuses can be caused by the content of an event. Other statuses come from a proxy, a wrong

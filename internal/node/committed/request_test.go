@@ -22,17 +22,18 @@ func TestOnlyAFailureOfTheHandlerCountsAgainstAnEvent(t *testing.T) {
 		connecting bool
 		want       outcome
 	}{
-		{nil, false, outcome{accepted, 2}},
-		{&webhooks.Progress{Seq: 1}, false, outcome{accepted, 1}},
-		{&webhooks.Progress{Seq: 1, Err: status(500)}, false, outcome{rejected, 1}},
-		{errors.New("the function failed"), false, outcome{rejected, 0}},
-		{context.DeadlineExceeded, false, outcome{rejected, 0}},
-		{context.DeadlineExceeded, true, outcome{unreachable, 0}},
-		{&net.OpError{Op: "read", Err: errors.New("reset")}, false, outcome{unreachable, 0}},
-		{io.EOF, false, outcome{unreachable, 0}},
-		{status(401), false, outcome{unreachable, 0}},
-		{status(503), false, outcome{unreachable, 0}},
-		{&webhooks.ResponseError{Status: 200, HTML: true}, false, outcome{unreachable, 0}},
+		{nil, false, outcome{accepted, 2, 0}},
+		{&webhooks.Progress{Seq: 1}, false, outcome{accepted, 1, 0}},
+		{&webhooks.ResponseError{Status: 429, RetryAfter: time.Second}, false, outcome{unreachable, 0, time.Second}},
+		{&webhooks.Progress{Seq: 1, Err: status(500)}, false, outcome{rejected, 1, 0}},
+		{errors.New("the function failed"), false, outcome{rejected, 0, 0}},
+		{context.DeadlineExceeded, false, outcome{rejected, 0, 0}},
+		{context.DeadlineExceeded, true, outcome{unreachable, 0, 0}},
+		{&net.OpError{Op: "read", Err: errors.New("reset")}, false, outcome{unreachable, 0, 0}},
+		{io.EOF, false, outcome{unreachable, 0, 0}},
+		{status(401), false, outcome{unreachable, 0, 0}},
+		{status(503), false, outcome{unreachable, 0, 0}},
+		{&webhooks.ResponseError{Status: 200, HTML: true}, false, outcome{unreachable, 0, 0}},
 	} {
 		deliver := func(ctx context.Context, _ webhooks.Batch) error {
 			if c.connecting {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
@@ -21,8 +22,13 @@ const (
 	gatherTime = 20 * time.Millisecond
 	// stopTimeout bounds the last transaction of a node that stops.
 	stopTimeout = time.Second
-	// maxStrikes is how often an event fails alone before it is set aside.
+	// maxStrikes is how often an event fails alone before the next is tried.
 	maxStrikes = 3
+	// maxSkipped bounds the skipped events. Further ones are set aside.
+	maxSkipped = 1000
+	// skipTime is longer than the strikes of one event take. A skipped event waits that long for
+	// each skipped one, so that they leave time for the events behind them.
+	skipTime = time.Second
 )
 
 var (
@@ -42,6 +48,9 @@ type sender struct {
 	failures int   // of requests, in a row
 	suspect  int64 // the number of the event that has last failed alone
 	strikes  int   // how often it has
+	// An event that keeps failing alone is first skipped, since the handler may fail for all.
+	// When another one succeeds, it is recalled to its place. If it fails then, it is set aside.
+	skipped, recalled []string
 }
 
 // Run delivers events until ctx ends.
@@ -123,6 +132,8 @@ func (d *sender) take(ctx context.Context, table *outbox.Table, limit int) ([]ou
 	}
 	d.turn.Handled = nil
 	d.turn.SetAside = nil
+	d.turn.Skip = nil
+	d.turn.Recall = nil
 	if len(events) == 0 {
 		d.leased = nil
 	}
@@ -164,6 +175,11 @@ func (d *sender) settle(ctx context.Context, events []outbox.Event, o outcome) t
 	if o.handled > 0 {
 		d.failures = 0
 	}
+	if o.handled > 0 && d.skipped != nil {
+		d.recalled = d.skipped
+		d.turn.Recall = d.skipped
+		d.skipped = nil
+	}
 	if o.verdict == accepted {
 		full := len(events) == d.turn.Limit
 		d.turn.Limit = min(2*d.turn.Limit, outbox.MaxBatch)
@@ -176,12 +192,12 @@ func (d *sender) settle(ctx context.Context, events []outbox.Event, o outcome) t
 	d.failures++
 	if o.verdict == unreachable {
 		d.release(ctx) // Another node may reach the backend.
-		return retryDelays.Delay(d.failures)
+		return max(retryDelays.Delay(d.failures), o.retryAfter)
 	}
 	if len(events) == 1 {
 		d.strike(events[0])
 	}
-	return retryDelays.Initial
+	return max(retryDelays.Initial, o.retryAfter)
 }
 
 // strike notes that the backend has rejected an event that was sent alone.
@@ -191,8 +207,17 @@ func (d *sender) strike(e outbox.Event) {
 		d.strikes = 0
 	}
 	d.strikes++
-	// An event that was set aside before gets one attempt, so that it delays others no further.
-	if d.strikes < maxStrikes && e.Deferrals == 0 {
+	// An event that has failed beside successful ones gets one attempt, so it delays no others.
+	isToBlame := e.Deferrals > 0 || slices.Contains(d.recalled, e.ID)
+	if d.strikes < maxStrikes && !isToBlame {
+		return
+	}
+	if !isToBlame && len(d.skipped) < maxSkipped {
+		if !slices.Contains(d.skipped, e.ID) {
+			d.skipped = append(d.skipped, e.ID)
+		}
+		d.turn.Skip = &e
+		d.turn.Delay = max(retryDelays.Delay(d.failures), time.Duration(len(d.skipped))*skipTime)
 		return
 	}
 	d.turn.SetAside = &e

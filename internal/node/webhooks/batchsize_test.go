@@ -199,3 +199,16 @@ func TestAcknowledgementOfNothingIsAFailure(t *testing.T) {
 		t.Errorf("outcome = %+v, want an error and both events left", got)
 	}
 }
+
+func TestRetryWaitsAsLongAsTheBackendAsks(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRoom(t)
+		r.handleBy(func(context.Context, []Event) error { return &ResponseError{Status: 429, RetryAfter: 5 * time.Second} })
+		r.enter(1)
+		time.Sleep(9 * time.Second)
+		if got := len(r.takeBatches()); got != 2 {
+			t.Errorf("%d requests in 9 s, want 2", got)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package webhooks
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"time"
@@ -160,6 +161,16 @@ func parseWants(types []Type, ofChannel bool) (w Wants, err error) {
 type ResponseError struct {
 	Status int
 	HTML   bool
+	// RetryAfter is how long the backend has asked to be left alone, or zero.
+	RetryAfter time.Duration
+}
+
+// RetryAfter returns the least time from a failed delivery to the next.
+func RetryAfter(err error) time.Duration {
+	if response, ok := errors.AsType[*ResponseError](err); ok {
+		return response.RetryAfter
+	}
+	return 0
 }
 
 func (e *ResponseError) Error() string {

@@ -227,7 +227,7 @@ func (o *owner) settle(ctx context.Context, l *ledger, result outcome) error {
 
 func (o *owner) noteFailure(err error) {
 	o.failures++
-	o.retryAt = time.Now().Add(retryDelays.Delay(o.failures))
+	o.retryAt = time.Now().Add(max(retryDelays.Delay(o.failures), RetryAfter(err)))
 	o.stats.failures.Add(1)
 	o.stats.noteError(err)
 	o.warnings.Warn("webhook delivery failed; retrying", err.Error())

@@ -255,6 +255,30 @@ func TestOnlyARejectedEventIsSetAside(t *testing.T) {
 	})
 }
 
+// While the handler fails for all events, none is to blame. Only the event that finds it working
+// again overtakes the others.
+func TestEventsKeepTheirPlacesWhileTheHandlerFailsForAll(t *testing.T) {
+	testenv.RealTime(t)
+	onEach(t, func(t *testing.T, w *world) {
+		isRepaired := false
+		w.backend.fail = func(e tidewire.WebhookEvent) error {
+			isRepaired = isRepaired || strings.Contains(string(e.Input), "third")
+			if !isRepaired {
+				return errors.New("the handler's database is down")
+			}
+			return nil
+		}
+		name := w.announce(setNote)
+		for _, note := range []string{"first", "second", "third", "fourth"} {
+			w.wantVerdict("ann", name, object{"id": 1, "note": note}, "ok")
+		}
+		app.Run(t, w.node.Run)
+		for _, note := range []string{"third", "first", "second", "fourth"} {
+			w.wantEvent("note:" + note + "},records")
+		}
+	})
+}
+
 func TestCommittedAddsAtMostOneRoundTrip(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{onPostgres, onPolicies} {
