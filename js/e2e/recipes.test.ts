@@ -460,6 +460,59 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     expect(['zxy', 'yzx']).toContain(lanes.map(({ id }) => id).join(''))
   })
 
+  it('gives lanes that are added at once the next positions', async () => {
+    const add = (id: string) => write('addLane', { id, org: 'b' })
+    await owner.expectDenied(add('b0'))
+    expect(await stranger.expectAllowed(add('b1'))).toEqual([{ id: 'b1', position: 1 }])
+    expect(await race([stranger, add('b2')], [await member('planner', 'editor', 'b'), add('b3')])).toBe(2)
+    await watch(stranger, 'lanes', { org: 'b' }, 'position')().toEqual([1, 2, 3])
+  })
+
+  it('sorts by a computed column', async () => {
+    await app.sql(`INSERT INTO alerts (id, org_id, priority) VALUES ('x', 'a', 'low'), ('y', 'a', 'normal')`)
+    const alerts = watch(viewer, 'alerts')
+    await alerts().toEqual(['y', 'x'])
+    await editor.expectAllowed(write('prioritize', { id: 'x', priority: 'high' }))
+    await alerts().toEqual(['x', 'y'])
+  })
+
+  it('logs each old title once, also when two rename at once', async () => {
+    await app.sql(`INSERT INTO articles (id, org_id, title) VALUES ('faq', 'a', 'First')`)
+    const rename = write('renameArticle', { id: 'faq', title: 'Second' })
+    await viewer.expectDenied(rename)
+    expect(await race([owner, rename], [editor, rename])).toBe(2)
+    const titles = watch(viewer, 'activities', { article: 'faq' }, 'old_title')
+    await titles().toEqual(expect.arrayContaining(['First', 'Second']))
+    await titles().toHaveLength(2)
+  })
+
+  it('shows a token only in the response that creates it', async () => {
+    const create = write('createToken', { id: 'ci', org: 'a' })
+    await editor.expectDenied(create)
+    expect(await owner.expectAllowed(create)).toEqual(await app.sql('SELECT id, token FROM api_tokens'))
+    await watch(owner, 'apiTokens', { org: 'a' }, 'token')().toEqual([undefined])
+  })
+
+  it.each([
+    ['t1', 't2', 't3'],
+    ['t6', 't5', 't4'],
+  ])('trashes and restores the pages %s, %s and %s', async (top, middle, leaf) => {
+    const add = (id: string, parent: string | null) => write('addPage', { id, org: 'a', parent, title: id })
+    const share = write('sharePage', { org: 'a', page: top, user_id: 'editor', edit: true })
+    for (const one of [add(top, null), add(middle, top), add(leaf, middle), share]) await owner.expectAllowed(one)
+    const children = watch(editor, 'children', { parent: middle })
+    await children().toEqual([leaf])
+    for (const client of [stranger, editor]) await client.expectDenied(write('trashPage', { id: top }))
+
+    expect(await editor.expectAllowed(write('trashPage', { id: middle }))).toEqual({ count: 2 })
+    await children().toEqual([])
+    await watch(editor, 'trashedPages')().toHaveLength(2)
+    await editor.expectDenied(add('orphan', middle))
+    await editor.expectDenied(write('restorePage', { id: leaf }))
+    await editor.expectAllowed(write('restorePage', { id: middle }))
+    await children().toEqual([leaf])
+  })
+
   it('passes access down a tree of pages, which never has a cycle', async () => {
     const writer = await member('writer', 'viewer')
     const add = (id: string, parent: string | null) => write('addPage', { id, org: 'a', parent, title: id })

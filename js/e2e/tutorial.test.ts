@@ -78,7 +78,7 @@ it('the tutorial works as it is written', async () => {
   await bob.keyboard.press('Enter')
   await shows(ann, TASKS).toEqual(both)
   await bob.locator('button').first().click()
-  await shows(bob, '[role=alert]').toEqual([expect.stringMatching(/./)])
+  await shows(bob, '[role=alert]').toEqual([expect.stringContaining('You may not do that.')])
   await shows(bob, TASKS).toEqual(both)
   await bob.getByText('Dismiss').click()
 
