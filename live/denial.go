@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -30,7 +31,7 @@ func isDenial(s sqlrole.Snapshot, p *plan, err error) bool {
 	computes := func(n *query.Nested) bool { return n.Query.Computes() }
 	hasExpressions := p.q.Computes() || slices.ContainsFunc(p.q.AllNested(), computes)
 	mayBeOwn := p.q.Definition.SQL != "" || hasExpressions && !f.InFunction
-	return !mayBeOwn && slices.Contains([]string{"21", "22"}, f.State[:2])
+	return !mayBeOwn && sqlinfo.DependsOnData(f.State)
 }
 
 // deny makes the outcome of a failed read a result without rows.

@@ -99,15 +99,18 @@ func (rd *reading) failsOnData() bool {
 	var state interface{ SQLState() string }
 	var cause interface{ Temporary() bool }
 	handwritten := len(rd.plan.catalog.analyses) > 0
+	isBadValue := sqlinfo.AttachedOf(rd.en.e.opts.Database).IsBadValue
 	switch {
 	case handwritten && errors.Is(rd.err, sqlinfo.ErrColumnsChanged):
 		return false
 	case rd.plan.delegation != nil:
 		return failsUnderRole(rd.err) || errors.Is(rd.err, ErrRefused)
+	case isBadValue != nil && isBadValue(rd.err):
+		return true
 	case rd.err == nil || !handwritten && !rd.plan.q.Computes() || errors.Is(rd.err, feed.ErrAltered):
 		return false
 	case errors.As(rd.err, &state):
-		return slices.Contains([]string{"21", "22", "P0"}, state.SQLState()[:2])
+		return sqlinfo.DependsOnData(state.SQLState())
 	case !handwritten:
 		return rd.plan.q.Table.Engine == row.SQLite && errors.As(rd.err, &cause) && !cause.Temporary()
 	}

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
 )
 
 // run reads until ctx ends.
@@ -217,8 +219,12 @@ func (r *reads) finish(rd *reading, err error) {
 		return
 	}
 	en.mu.Unlock()
-	switch {
+	switch isBadParameter := sqlinfo.AttachedOf(e.opts.Database).IsBadParameter; {
 	case errors.Is(err, ErrRows):
+	case isBadParameter != nil && isBadParameter(err):
+		e.log.Info("the database has rejected a parameter of a live query", "query", en.ident.t.def.Name, "reason", err)
+		err = fmt.Errorf("%w: a value is not valid for its type in the database", query.ErrInput)
+		e.checkTable(rd.plan.table)
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("%w: %s: %w", ErrTimeout, en.ident.t.def.Name, err)
 	default:

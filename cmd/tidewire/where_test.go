@@ -28,7 +28,7 @@ func TestDoctorExplainsMistakesInWhereMayHideAndDecrement(t *testing.T) {
 	t.Parallel()
 	const remove = "entity: note, delete: true, "
 	for _, c := range [][2]string{
-		{remove + "where: token = $guess", "compares an input with notes.token"},
+		{remove + "where: token = $guess", `notes.token, which its count would reveal, since query "notes" lacks that column`},
 		{remove + "where: lower(token) > $guess", "compares an input with notes.token"},
 		{remove + "where: knows($guess)", "compares an input with notes.token"},
 		{remove + "where: $guess IN (SELECT token FROM VISIBLE note)", "compares an input with notes.token"},

@@ -133,7 +133,8 @@ func (s *statement) tableReads() (reads []*tableRead, err error) {
 		i := slices.IndexFunc(reads, func(r *tableRead) bool {
 			return namesTable(name, r.table) || namesTable(s.catalog.Schema+"."+name, r.table)
 		})
-		opaque := s.info.Opaque != "" && !s.asRole // under the role, the engine follows the functions
+		mayReadMore := s.info.Opaque != "" || s.info.UsesTextExtension && s.spec.Unfiltered
+		opaque := mayReadMore && !s.asRole // under the role, the engine follows the functions
 		if i < 0 && !opaque {
 			return nil, fmt.Errorf("watch: the statement does not read a table %s", name)
 		} else if i < 0 {

@@ -133,10 +133,17 @@ func (s *statement) analyze(sql []any) (*sqlinfo.Select, error) {
 		}
 	}
 	info, err := s.catalog.Analyze(text.String())
-	if err != nil && !errors.Is(err, sqlinfo.ErrRejected) {
+	if err == nil {
+		return info, nil
+	}
+	if !errors.Is(err, sqlinfo.ErrRejected) {
 		panic(tableError{err})
 	}
-	return info, err
+	var names []string
+	for _, p := range s.params {
+		names = append(names, p.param)
+	}
+	return info, sqlinfo.NameParams(err, names)
 }
 
 func (s *statement) checkFunctions() error {

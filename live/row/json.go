@@ -261,7 +261,13 @@ func ParseJSON(t Type, raw []byte) (Value, error) {
 		if t.Kind == Array {
 			return Value{}, fmt.Errorf("%w: arrays are not read from JSON", ErrNotComparable)
 		}
+		if t.isOpaque("vector") || t.isOpaque("halfvec") {
+			return OpaqueValue(string(raw)), nil
+		}
 	case '{':
+		if t.isOpaque("geometry") { // PostGIS reads GeoJSON.
+			return OpaqueValue(string(raw)), nil
+		}
 	default:
 		return parseNumber(t, string(raw), fail)
 	}
@@ -429,4 +435,9 @@ func (t *Table) AppendKey(dst []byte, r Row) []byte {
 		dst = AppendJSON(dst, t.Columns[c].Type, r[c])
 	}
 	return append(dst, ']')
+}
+
+// isOpaque reports whether the type is that of an extension with a name, in any schema.
+func (t Type) isOpaque(name string) bool {
+	return t.Kind == Opaque && (t.Name == name || strings.HasSuffix(t.Name, "."+name))
 }

@@ -357,8 +357,9 @@ func (r *decisionReader) Select(ctx context.Context, s feed.Select) ([]row.Row, 
 // orRejected turns an error with which PostgreSQL would also reject the actor's own statement into
 // a no: a missing privilege, a policy that raises, or a claim that it cannot cast.
 func orRejected(yes bool, err error) (bool, error) {
+	const invalidAuthorization = "28"
 	var raised interface{ SQLState() string }
-	if denied(err) || errors.As(err, &raised) && slices.Contains([]string{"P0", "22", "28"}, raised.SQLState()[:2]) {
+	if denied(err) || errors.As(err, &raised) && (sqlinfo.DependsOnData(raised.SQLState()) || raised.SQLState()[:2] == invalidAuthorization) {
 		return false, nil
 	}
 	return yes && err == nil, err

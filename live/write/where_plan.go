@@ -167,18 +167,20 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 			Null:  func(column string) bool { return column == name || probed.Own && c.excludesNull(column) },
 			Limit: func(column string) bool { return column == name },
 		}
-		hides := func(entity string) bool {
-			views := exposure.Views(shown, entity, probed.Table.Name)
-			return !slices.Contains(probed.Table.Key, probed.Column) &&
-				slices.ContainsFunc(views, func(v *exposure.View) bool { return !v.Shows(name) }) &&
-				!slices.ContainsFunc(views, func(v *exposure.View) bool { return v.Shows(name) && isOpen(v, harmless) })
-		}
+		reveals := fmt.Errorf("%w compares an input with %s.%s, which its count would reveal", errExposes, probed.Table.Table, name)
 		entities := c.entitiesOf(probed)
-		if len(entities) == 0 || slices.ContainsFunc(entities, hides) {
-			return fmt.Errorf("%w compares an input with %s.%s, which its count would reveal: "+
-				"use a key, or a column that all queries of the entity, or an unrestricted one, show; "+
-				"if that query filters by a nullable column, add IS NOT NULL for it here, and if by an input with a max or another type, remove that",
-				errExposes, probed.Table.Table, name)
+		if len(entities) == 0 {
+			return fmt.Errorf("%w: compare a column of an entity", reveals)
+		}
+		if slices.Contains(probed.Table.Key, probed.Column) {
+			continue
+		}
+		for _, entity := range entities {
+			views := exposure.Views(shown, entity, probed.Table.Name)
+			lacking := slices.IndexFunc(views, func(v *exposure.View) bool { return !v.Shows(name) })
+			if lacking >= 0 && !slices.ContainsFunc(views, func(v *exposure.View) bool { return v.Shows(name) && isOpen(v, harmless) }) {
+				return fmt.Errorf("%w, since %s lacks that column: show it there or in a query of all rows, or compare a key", reveals, views[lacking])
+			}
 		}
 	}
 	return nil

@@ -72,6 +72,7 @@ import (
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/rejection"
@@ -241,7 +242,7 @@ func (w *Write) check(ctx context.Context) error {
 			if again {
 				err = outdated(catalogError(ctx, err))
 			}
-			return fmt.Errorf("mutation %q: sql[%d]: %w", w.name, i, err)
+			return fmt.Errorf("mutation %q: sql[%d]: %w", w.name, i, sqlinfo.NameParams(err, s.params))
 		}
 	}
 	w.kinds.Store(&kinds)

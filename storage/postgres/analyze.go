@@ -188,6 +188,10 @@ var (
 	readingFunction = regexp.MustCompile(`_to_xml|^pg_|^txid_|^current_setting$`)
 )
 
+// isOfTextExtension tests for the C functions of PostgreSQL's own extensions for text, which read
+// no tables. Only a superuser can name a library.
+const isOfTextExtension = `probin ~ '^([$]libdir/)?(pg_trgm|unaccent|fuzzystrmatch|citext)$'`
+
 // functions classifies the functions that are not immutable, also behind operators and aggregates.
 func (a *analysis) functions(ctx context.Context) error {
 	oids := "0"
@@ -195,7 +199,7 @@ func (a *analysis) functions(ctx context.Context) error {
 		oids += "," + m[1]
 	}
 	rows, err := script(ctx, a.conn, `SELECT proname, pronargs, provolatile, oid < 16384,
-		(SELECT nspname FROM pg_namespace WHERE oid = pronamespace) FROM pg_proc WHERE provolatile <> 'i' AND oid IN (
+		(SELECT nspname FROM pg_namespace WHERE oid = pronamespace), `+isOfTextExtension+` FROM pg_proc WHERE provolatile <> 'i' AND oid IN (
 		SELECT unnest('{`+oids+`}'::oid[]) UNION
 		SELECT unnest(ARRAY[aggtransfn, aggfinalfn, aggcombinefn, aggmtransfn, aggminvtransfn, aggmfinalfn]::oid[]) FROM pg_aggregate WHERE aggfnoid::oid IN (`+oids+`)) ORDER BY 1`)
 	for _, r := range rows {
@@ -209,6 +213,8 @@ func (a *analysis) functions(ctx context.Context) error {
 			a.Unrepeatable = a.Volatile
 		case r[2] == "v":
 			a.Volatile = name + "()"
+		case r[5] == "t":
+			a.UsesTextExtension = true
 		case !builtin || readingFunction.MatchString(name):
 			a.Opaque = name + "()"
 		case clockFunction.MatchString(name + "/" + r[1]):

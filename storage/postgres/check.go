@@ -226,12 +226,16 @@ func (c *check) server(ctx context.Context) {
 
 // replication connects as Run does, and checks the role and the database of the connection.
 func (c *check) replication(ctx context.Context) {
-	conn, err := pgconn.ConnectConfig(ctx, c.d.replication)
+	conn, err := pgconn.ConnectConfig(ctx, c.d.replication.Load())
 	if err != nil {
 		c.found = append(c.found, replicationRefused(err))
 		return
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	if _, err := script(ctx, conn, "IDENTIFY_SYSTEM"); err != nil {
+		c.found = append(c.found, replicationRefused(err))
+		return
+	}
 	there, err := script(ctx, conn, identitySQL)
 	if err != nil {
 		c.found = append(c.found, unreachable("replication URL", err))
@@ -257,6 +261,8 @@ func replicationRefused(err error) Finding {
 		if strings.Contains(err.Error(), "startup parameter") {
 			return Finding{CodePooler, true, "replication cannot go through this pooler: " + oneLine(err), "set postgres.replication_url to the server itself"}
 		}
+	case "42601": // Only a replication connection knows the syntax of its commands.
+		return Finding{CodePooler, true, "replication cannot go through this pooler: it opens an ordinary session instead", "set postgres.replication_url to the server itself"}
 	case "28P01", "3D000", "42704":
 		return Finding{CodeUnreachable, true, oneLine(err), "correct the replication URL"}
 	case "53300":

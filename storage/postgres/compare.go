@@ -153,33 +153,43 @@ func (d *Database) refresh(ctx context.Context, oid uint32) (what string, err er
 	return moved(before, before, now), nil
 }
 
-// Probe implements [feed.Database]. It writes to the server's log and waits until everything before
-// that place has been delivered. That consumes a transaction id, so it writes nothing if the
-// stream is at the end of the log: an idle database stays idle.
+// Probe implements [feed.Database]. It commits a message, and waits until the stream has delivered
+// that transaction or one with a later id, which has also committed after the probe began. It does
+// not use the message's position, which on some services is unrelated to those of the stream.
+//
+// A probe writes nothing if the stream is at the end of the log, so an idle database stays idle.
 func (d *Database) Probe(ctx context.Context) error {
 	conn, err := d.pool.Acquire(ctx)
 	if err != nil {
 		return fmt.Errorf("postgres: probe: %w", err)
 	}
-	delivered := "'" + lsn(d.delivered.Load()).String() + "'::pg_lsn"
-	rows, err := script(ctx, conn.PgConn(), d.ownScript(`SELECT CASE pg_current_wal_insert_lsn() WHEN `+delivered+` THEN `+delivered+`
-		ELSE pg_logical_emit_message(true, 'tidewire', '') END, `+d.stampSQL()+`, `+setLocal("synchronous_commit", "'local'")))
+	resets := d.Stats().Resets
+	at := lsn(d.delivered.Load())
+	rows, err := script(ctx, conn.PgConn(), d.ownScript(`SELECT CASE WHEN pg_current_wal_insert_lsn() = '`+at.String()+`'::pg_lsn THEN '0'
+		WHEN pg_logical_emit_message(true, 'tidewire', '') IS NOT NULL THEN pg_current_xact_id() END, `+
+		d.stampSQL()+`, `+setLocal("synchronous_commit", "'local'")))
 	conn.Release()
 	if err != nil {
 		return fmt.Errorf("postgres: probe: %w", err)
 	}
-	at, err := parseLSN(rows[0][0])
+	xid, err := strconv.ParseUint(rows[0][0], 10, 64)
 	if err != nil {
-		return err
+		return fmt.Errorf("postgres: probe: %w", err)
+	}
+	if xid != 0 { // A reset may be about to lower the position.
+		at = 0
 	}
 	defer time.AfterFunc(probeLate, d.pulse.doubt).Stop()
 	if err := d.coverage.check(ctx, rows[0][1]); err != nil {
 		return fmt.Errorf("postgres: probe: check the publication: %w", err)
 	}
 	wait := backoff.Backoff{Initial: time.Millisecond, Max: probeEvery}
-	for attempt := 1; !d.hasDelivered(at); attempt++ {
+	for attempt := 1; !d.hasDelivered(at) || d.deliveredXID.Load() < xid; attempt++ {
+		if d.Stats().Resets != resets { // The new stream may begin after the message.
+			return d.Probe(ctx)
+		}
 		if !backoff.Sleep(ctx, wait.Delay(attempt)) {
-			return fmt.Errorf("postgres: probe: the stream has not reached %s: %w", at, ctx.Err())
+			return fmt.Errorf("postgres: probe: the stream has not caught up: %w", ctx.Err())
 		}
 	}
 	return nil

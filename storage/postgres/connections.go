@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/db/connbudget"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/dial"
 	"github.com/tidewire/tidewire/storage/postgres/internal/connpool"
@@ -45,6 +47,24 @@ func (d *Database) openConnections(ctx context.Context, share connbudget.Databas
 		return connections{}, err
 	}
 	return connections{Pool: pool, gate: lanes.New(share.Lanes(d.opts.Reads > 0 || d.opts.Writes > 0))}, nil
+}
+
+// UsePasswords takes the passwords for new connections from two URLs, as in [Options]. It ignores
+// their other parts, and leaves open connections alone.
+func (d *Database) UsePasswords(url, replicationURL string) error {
+	ordinary, err := pgconn.ParseConfig(dburl.Postgres(url))
+	if err != nil {
+		return fmt.Errorf("%w: URL: %w", ErrConfig, err)
+	}
+	given, err := pgconn.ParseConfig(dburl.Postgres(cmp.Or(replicationURL, url)))
+	if err != nil {
+		return fmt.Errorf("%w: replication URL: %w", ErrConfig, err)
+	}
+	replication := d.replication.Load().Copy()
+	replication.Password = given.Password
+	d.replication.Store(replication)
+	d.pool.SetPassword(ordinary.Password)
+	return nil
 }
 
 // heldConn is a connection for one attempt at a read or a write.

@@ -41,7 +41,7 @@ func (f *follower) follow(ctx context.Context) (established bool, err error) {
 	}
 	s := &stream{d: f.d, ctx: ctx, sink: f.sink, alarm: &f.alarm, relations: map[uint32]*source{}, shared: true}
 	if led { // without a leader, the next one begins with a reset
-		at, err := f.d.insertLSN(ctx)
+		at, err := f.d.writtenLSN(ctx)
 		if err != nil {
 			return false, err
 		}

@@ -99,7 +99,7 @@ func (l *leader) connection(ctx context.Context, reason string) error {
 	if err := l.d.checkAsynchronous(ctx); err != nil {
 		return err
 	}
-	pg, err := pgconn.ConnectConfig(ctx, l.d.replication)
+	pg, err := pgconn.ConnectConfig(ctx, l.d.replication.Load())
 	if err != nil {
 		if f := replicationRefused(err); f.Fatal {
 			return fatal(f)
@@ -137,7 +137,7 @@ func (l *leader) connection(ctx context.Context, reason string) error {
 	}
 	l.done.Store(uint64(at))
 	l.push(&chunk{data: append(binary.BigEndian.AppendUint64([]byte{entryReset}, uint64(at)), reason...)})
-	if err := c.begin(ctx, at, ", messages 'true'"); err != nil {
+	if err := c.begin(ctx, at); err != nil {
 		return err
 	}
 	l.d.log.Info("this node is the replication leader", "slot", c.slot, "position", at.String())
@@ -152,7 +152,7 @@ func (l *leader) connection(ctx context.Context, reason string) error {
 
 // depose ends the connection of the leader, as the role that it has.
 func (d *Database) depose(ctx context.Context, lock string) error {
-	config := d.replication.Copy()
+	config := d.replication.Load().Copy()
 	delete(config.RuntimeParams, "replication")
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {

@@ -104,7 +104,11 @@ func (c *link) create(ctx context.Context, kind string) (lsn, error) {
 
 // begin starts the stream, with more options for pgoutput, and takes the connection over from the
 // driver.
-func (c *link) begin(ctx context.Context, at lsn, options string) error {
+func (c *link) begin(ctx context.Context, at lsn) error {
+	options := ""
+	if c.d.version >= 140000 { // Without this, newer servers leave out the transaction of a probe.
+		options = ", messages 'true'"
+	}
 	rows, err := c.ask(ctx, "SELECT setting FROM pg_settings WHERE name = 'wal_sender_timeout'")
 	if err != nil {
 		return err

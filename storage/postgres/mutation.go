@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -181,10 +182,8 @@ func explain(err error) error {
 		return mutation.Constraint(mutation.Check, err)
 	case "P0001":
 		return mutation.Raise(raised.Message, err)
-	case "54000": // too long for an index
-		return mutation.Constraint(mutation.Value, err)
 	}
-	if state[:2] == "22" {
+	if sqlinfo.DependsOnData(state) || isBadValue(err) {
 		return mutation.Constraint(mutation.Value, err)
 	}
 	return err

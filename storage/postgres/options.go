@@ -82,7 +82,7 @@ type Database struct {
 
 	opts        Options
 	log         *slog.Logger
-	replication *pgconn.Config
+	replication atomic.Pointer[pgconn.Config]
 	life        context.Context // the connections of the pool end with it
 	end         context.CancelFunc
 	pool        connections
@@ -105,6 +105,9 @@ type Database struct {
 	lastXID   atomic.Uint64 // some recent 64-bit transaction id
 	begun     xidSet        // transactions of the stream that have begun to arrive
 	look      chan struct{} // asks for an early comparison of the catalog
+
+	// deliveredXID is the highest id of a transaction that the stream has passed since its reset.
+	deliveredXID atomic.Uint64
 
 	advanced atomic.Int64  // when the last message of a transaction arrived, in Unix nanoseconds
 	sender   atomic.Uint32 // the process id of the WAL sender; zero for a shared feed
@@ -192,16 +195,20 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	replication.RuntimeParams["replication"] = "database"
 	replication.ConnectTimeout = min(o.Timeout, 15*time.Second)
 	life, end := context.WithCancel(context.Background())
-	d := &Database{opts: o, log: o.Logger, replication: replication, life: life, end: end, look: make(chan struct{}, 1)}
+	d := &Database{opts: o, log: o.Logger, life: life, end: end, look: make(chan struct{}, 1)}
 	d.coverage.requests = make(chan comparison)
 	d.pulse.doubts = make(chan struct{}, 1)
 	d.tables.describing = make(chan struct{}, 1)
 	d.configure(replication)
+	d.replication.Store(replication)
 	if d.pool, err = d.openConnections(ctx, share); err != nil {
 		end()
 		return nil, fmt.Errorf("postgres: open: %w", err)
 	}
-	*sqlinfo.AttachedOf(d) = sqlinfo.Attached{CheckSelects: d.validSelects, Gate: d.pool.gate, LockWaits: d.lockWaits, SchemaVersion: d.schemaVersion}
+	*sqlinfo.AttachedOf(d) = sqlinfo.Attached{
+		CheckSelects: d.validSelects, Gate: d.pool.gate, LockWaits: d.lockWaits, SchemaVersion: d.schemaVersion,
+		IsBadValue: isBadValue, IsBadParameter: isBadParameter,
+	}
 	if err := d.identify(ctx); err != nil {
 		d.Close()
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42704" { // an unknown setting

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -82,6 +83,7 @@ func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot
 	warned := time.Now().Add(time.Second)
 	wait := backoff.Backoff{Initial: time.Millisecond, Max: 50 * time.Millisecond}
 	for attempt := 1; ; attempt++ {
+		delivered := d.delivered.Load()
 		rows, err := script(ctx, conn, d.beginRead(ctx, conn))
 		if err != nil {
 			return nil, err
@@ -102,6 +104,9 @@ func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot
 				end -= walPageHeader
 			}
 			raise(&d.readLSN, uint64(end))
+			if uint64(end) < delivered { // This is no position of the stream, so only a probe can tell.
+				end = math.MaxUint64
+			}
 			return &snapshot{conn: conn, fence: &readFence{fence: fence, d: d, end: end}, d: d}, nil
 		}
 		if _, err := script(ctx, conn, "ROLLBACK"); err != nil {

@@ -83,7 +83,7 @@ func (r *runner) connection(ctx context.Context) (established bool, err error) {
 	if err := r.prepare(ctx); err != nil {
 		return false, err
 	}
-	conn, err := pgconn.ConnectConfig(ctx, r.d.replication)
+	conn, err := pgconn.ConnectConfig(ctx, r.d.replication.Load())
 	if err != nil {
 		if f := replicationRefused(err); f.Fatal && !r.begun {
 			return false, fatal(f)
@@ -109,7 +109,7 @@ func (r *runner) connection(ctx context.Context) (established bool, err error) {
 		s.reset(start, reason)
 		r.begun, r.system = true, c.system
 	}
-	if err := c.begin(ctx, start, ""); err != nil {
+	if err := c.begin(ctx, start); err != nil {
 		return false, err
 	}
 	r.d.count(func(st *Stats) { st.Connected, st.StandingBy = true, false })
@@ -195,7 +195,7 @@ func (r *runner) start(ctx context.Context, c *link) (at lsn, reason string, err
 			reason = "the publication was missing"
 		}
 	case !r.begun:
-		at, err = r.d.insertLSN(ctx) // earlier commits are in the reads and need no replay
+		at, err = r.d.writtenLSN(ctx) // earlier commits are in the reads and need no replay
 	case c.system != r.system:
 		at, reason = s.confirmed, "another server or timeline"
 	case s.confirmed > delivered:
@@ -211,8 +211,9 @@ func (r *runner) start(ctx context.Context, c *link) (at lsn, reason string, err
 	return at, reason, err
 }
 
-func (d *Database) insertLSN(ctx context.Context) (lsn, error) {
-	rows, err := d.query(ctx, "SELECT pg_current_wal_insert_lsn()")
+// writtenLSN returns the end of the log that the stream can read.
+func (d *Database) writtenLSN(ctx context.Context) (lsn, error) {
+	rows, err := d.query(ctx, "SELECT pg_current_wal_lsn()")
 	if err != nil {
 		return 0, err
 	}

@@ -57,6 +57,7 @@ type source struct {
 // reset tells the sink that the feed begins anew.
 func (s *stream) reset(at lsn, reason string) {
 	s.d.log.Info("change feed reset", "position", at.String(), "reason", reason)
+	s.d.deliveredXID.Store(0) // Another server may have lower ids.
 	s.d.count(func(st *Stats) { st.Resets++ })
 	due := s.d.coverage.resetDue.Load()
 	s.sink.Reset(at.position(), reason)
@@ -146,6 +147,7 @@ func (s *stream) begin(b begin) {
 func (s *stream) commit(c commit) {
 	tx := s.tx
 	s.open, s.tx = false, nil
+	defer raise(&s.d.deliveredXID, tx.ID)
 	switch {
 	case s.skip:
 		return

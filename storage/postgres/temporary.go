@@ -64,7 +64,7 @@ func (d *Database) TemporaryPublication(ctx context.Context) (name string, drop 
 		}
 	}
 	name = temporaryPrefix + strings.ToLower(rand.Text()[:26])
-	config := d.replication.Copy() // it does not go through a pooler
+	config := d.replication.Load().Copy() // it does not go through a pooler
 	delete(config.RuntimeParams, "replication")
 	config.RuntimeParams["application_name"] = name
 	mark, err := pgconn.ConnectConfig(ctx, config)

@@ -2,7 +2,9 @@ package exposure
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/tidewire/tidewire/internal/attach"
@@ -75,6 +77,17 @@ type View struct {
 	Columns []string
 	// Compiled belongs to package write, whose writes share it.
 	Compiled sync.Map
+}
+
+// String names the view in messages.
+func (v *View) String() string {
+	switch {
+	case v.Query == nil:
+		return fmt.Sprintf("entity %q", v.Entity)
+	case len(v.Path) == 0:
+		return fmt.Sprintf("query %q", v.Query.Definition.Name)
+	}
+	return fmt.Sprintf("include %q of query %q", strings.Join(v.Path, "."), v.Query.Definition.Name)
 }
 
 // Shows reports whether the view has a column.

@@ -18,6 +18,9 @@ type Attached struct {
 	LockWaits    activity.LockWaits
 	// SchemaVersion returns a text that changes with each migration.
 	SchemaVersion func(context.Context) (string, error)
+	// IsBadValue reports whether an error is that of a type which has rejected a value, and
+	// IsBadParameter whether that value is a parameter.
+	IsBadValue, IsBadParameter func(error) bool
 	// Pooled means that a second connection may be served only after the first has been returned.
 	Pooled bool
 	// PoolerFindings are about the settings that the sessions had at the start.

@@ -39,6 +39,8 @@ type Select struct {
 	// Each of these names one offender, or is empty. Volatile may give another result each time,
 	// Clock reads the time, and Opaque may read tables that Relations lacks.
 	Volatile, Clock, Opaque string
+	// UsesTextExtension means that it calls a stable function of an extension such as pg_trgm.
+	UsesTextExtension bool
 	// Unrepeatable is like Volatile, but never names a function of the application.
 	Unrepeatable string
 	// Functions are those of the application that it calls, unless they are immutable.

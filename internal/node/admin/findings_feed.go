@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,6 +12,9 @@ import (
 
 // diagnoseTime bounds the question to the database about a feed that is down.
 const diagnoseTime = time.Second
+
+// invalidPassword is an error code of PostgreSQL.
+const invalidPassword = "28P01"
 
 // meanwhile says what a missing feed means while the database answers.
 const meanwhile = "Row guards decide by reads and documents are polled, so both work, with more delay and more load on the database"
@@ -31,6 +35,10 @@ func (a *API) feedFindings(ctx context.Context) []finding.Finding {
 		return []finding.Finding{stale("NODE_OVERLOADED", cause, "Add a node or cores, or slow down the bulk write. A CPU profile shows where the time goes.")}
 	}
 	obstacles, err := feedObstacles(ctx, a.Queries.Database)
+	var refusal interface{ SQLState() string }
+	if errors.As(err, &refusal) && refusal.SQLState() == invalidPassword {
+		return []finding.Finding{stale("DATABASE_UNREACHABLE", "the database rejects its password", "Put the current password into the database URL, and reload the configuration.")}
+	}
 	if err != nil {
 		return []finding.Finding{stale("DATABASE_UNREACHABLE", "the database does not answer", "Check the database and the network. The server log has the error.")}
 	}

@@ -21,7 +21,6 @@ import (
 type connections struct {
 	// Set by newConnections, then read-only.
 	url           string
-	config        *pgx.ConnConfig
 	pool          *connpool.Pool
 	size          int // of the pool
 	timeout       time.Duration
@@ -54,13 +53,23 @@ func newConnections(o Options) (*connections, error) {
 	config.ConnConfig.ConnectTimeout = min(o.Timeout, 5*time.Second)
 	config.ConnConfig.DialFunc = dial.Until(life, config.ConnConfig.DialFunc)
 	config.AfterConnect = c.prepare // whoever comes first creates the schema
-	c.config = config.ConnConfig.Copy()
 	c.pool, err = connpool.New(context.Background(), config, c.size)
 	if err != nil {
 		end()
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	return c, nil
+}
+
+// UsePassword takes the password for new connections from a URL, also for the stores beside this
+// one. It ignores the other parts of the URL, and leaves open connections alone.
+func (s *Store) UsePassword(url string) error {
+	config, err := pgx.ParseConfig(dburl.Postgres(url))
+	if err != nil {
+		return fmt.Errorf("%w: URL: %w", ErrConfig, err)
+	}
+	s.conns.pool.SetPassword(config.Password)
+	return nil
 }
 
 // add lets a store use the connections.

@@ -18,7 +18,7 @@ import (
 func (s *Store) Examine(ctx context.Context) ([]stream.Finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
-	config := s.conns.config.Copy()
+	config := s.conns.pool.ConnConfig()
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if errors.Is(err, pgconn.ErrReadOnlyConnection) { // checkRights explains it
 		config.ValidateConnect = nil
@@ -89,7 +89,7 @@ func (s *Store) checkPooler(ctx context.Context, conn *pgx.Conn) (*stream.Findin
 	if _, err := conn.Exec(ctx, "LISTEN tidewire_examine"); err != nil {
 		return lost, nil
 	}
-	other, err := pgx.ConnectConfig(ctx, s.conns.config)
+	other, err := pgx.ConnectConfig(ctx, s.conns.pool.ConnConfig())
 	if err != nil {
 		return nil, err
 	}

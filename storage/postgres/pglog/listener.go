@@ -68,7 +68,7 @@ type listening struct {
 
 // listen takes notifications until the connection is lost. It reports whether there was one.
 func (c *connections) listen(ctx context.Context) (heard bool, err error) {
-	conn, err := pgx.ConnectConfig(ctx, c.config)
+	conn, err := pgx.ConnectConfig(ctx, c.pool.ConnConfig())
 	if err != nil {
 		return false, err
 	}

@@ -23,6 +23,15 @@ func (s *Server) Reload(ctx context.Context, next config.Config) (err error) {
 			return err
 		}
 	}
+	before := *now
+	defer func() {
+		if err != nil {
+			_ = s.usePasswords(before) // They have been in use.
+		}
+	}()
+	if err := s.usePasswords(next); err != nil { // Checking the declarations needs connections.
+		return err
+	}
 	if err := s.redeclare(ctx, next); errors.Is(err, ErrUnreachable) {
 		return wire.Busy(wire.CodeDatabaseUnavailable, err.Error())
 	} else if err != nil {

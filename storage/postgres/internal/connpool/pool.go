@@ -16,6 +16,7 @@ package connpool
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -43,8 +44,9 @@ func NewLimit(n int) Limit { return make(Limit, n) }
 
 // Pool is a pool of connections. It may be used concurrently.
 type Pool struct {
-	pool *pgxpool.Pool
-	pace *pace
+	pool     *pgxpool.Pool
+	pace     *pace
+	password atomic.Value // a string
 }
 
 // New returns a pool of at most size connections. It opens none yet. Close must be called.
@@ -56,13 +58,33 @@ func New(ctx context.Context, config *pgxpool.Config, size int) (*Pool, error) {
 	config.MaxConnIdleTime = idleTime
 	config.HealthCheckPeriod = checkPeriod
 	config.ShouldPing = shouldPing
+	p := &Pool{}
+	p.SetPassword(config.ConnConfig.Password)
+	prepare := config.BeforeConnect
+	config.BeforeConnect = func(ctx context.Context, c *pgx.ConnConfig) error {
+		c.Password = p.password.Load().(string)
+		if prepare == nil {
+			return nil
+		}
+		return prepare(ctx, c)
+	}
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
 		return nil, err
 	}
-	p := &Pool{pool: pool}
+	p.pool = pool
 	p.pace = newPace(p.closeSpares)
 	return p, nil
+}
+
+// SetPassword replaces the password of new connections.
+func (p *Pool) SetPassword(password string) { p.password.Store(password) }
+
+// ConnConfig returns a copy of the settings, for a connection outside the pool.
+func (p *Pool) ConnConfig() *pgx.ConnConfig {
+	config := p.pool.Config().ConnConfig
+	config.Password = p.password.Load().(string)
+	return config
 }
 
 // shouldPing avoids the ping before each heartbeat, which the server would count as a transaction.
