@@ -90,7 +90,7 @@ func itemsDDL(engine, org, conflict string) string {
 			CREATE FUNCTION react() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 				PERFORM nextval('effects');
 				IF NEW.qty = 13 THEN RAISE 'only % left', 4321; END IF;
-				IF NEW.qty = 14 THEN ASSERT false; END IF;
+				IF NEW.qty = 14 THEN PERFORM current_setting('no.such'); END IF;
 				RETURN NULL;
 			END $$;
 			CREATE TRIGGER react AFTER INSERT OR UPDATE OR DELETE ON items FOR EACH ROW EXECUTE FUNCTION react();`
