@@ -182,11 +182,13 @@ func (n *notifier) send(ready []*notification) {
 	}
 	// A backend handles events in order, so the first that is left may be the cause.
 	ready[handled].of.fail()
+	pause := webhooks.RetryAfter(err)
 	if handled == 0 {
 		n.failures++
-		n.retryAt = time.Now().Add(requestDelays.Delay(n.failures))
+		pause = max(pause, requestDelays.Delay(n.failures))
 		n.batchSize = 1
 	}
+	n.retryAt = time.Now().Add(pause)
 }
 
 func (c *changedDocument) fail() {
