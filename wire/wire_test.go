@@ -196,21 +196,29 @@ func serverVectors() []vector {
 	}
 }
 
-// errorsHead is what docs/reference/errors.md says before its table.
+// errorsHead is what docs/reference/errors.md says before its tables.
 const errorsHead = "# Error codes\n\n" +
-	"These codes appear in `refused` and `unsubscribed` frames and in HTTP problem documents (RFC 9457).\n" +
-	"Codes are stable; messages may change. `retry` means that the same request may succeed after\n" +
-	"`retryAfterMs`.\n\n" +
-	"`go test ./wire -update` writes this page from `wire/error.go`.\n\n" +
-	"| code | HTTP | retry | cause | fix |\n| --- | --- | --- | --- | --- |\n"
+	"<!-- `go test ./wire -update` writes this page from wire/error.go. -->\n\n" +
+	"If a user edits a row that they may only read, the write fails with the code `WRITE_FORBIDDEN`. You\n" +
+	"find it in `error.code` in the client, and in the field `code` of an HTTP response. Test the code\n" +
+	"and not the message, because messages may change.\n\n" +
+	"Where the column Retry says yes, the same request may succeed after the error's `retryAfterMs`.\n"
+
+const errorsColumns = "| Code | HTTP | Retry | Cause | Fix |\n| --- | --- | --- | --- | --- |\n"
+
+// commonErrors are the codes that most applications meet. The page lists them first.
+var commonErrors = map[wire.Code]bool{
+	"TOPIC_FORBIDDEN": true, "INPUT_INVALID": true, "RESULT_TOO_LARGE": true, "DATABASE_UNAVAILABLE": true,
+	"SOCKET_UNAUTHENTICATED": true, "ORIGIN_FORBIDDEN": true, "MUTATION_REFUSED": true, "WRITE_FORBIDDEN": true,
+	"RECORD_GONE": true, "CONFLICT": true,
+}
 
 // One table of codes, the same in Go, in docs/reference/errors.md and in TypeScript.
 // Shows S43.
 func TestErrorTableIsTheSameEverywhere(t *testing.T) {
 	t.Parallel()
 	seen := map[wire.Code]bool{}
-	var b strings.Builder
-	b.WriteString(errorsHead)
+	var common, other strings.Builder
 	for _, c := range wire.Codes() {
 		if seen[c.Code] || c.Cause == "" || c.Fix == "" {
 			t.Errorf("%s is there twice, or has no cause or fix", c.Code)
@@ -226,10 +234,17 @@ func TestErrorTableIsTheSameEverywhere(t *testing.T) {
 		if c.Retry {
 			retry = "yes"
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", c.Code, status, retry, c.Cause, c.Fix)
+		table := &other
+		if commonErrors[c.Code] {
+			table = &common
+		}
+		fmt.Fprintf(table, "| `%s` | %s | %s | %s | %s |\n", c.Code, status, retry, c.Cause, c.Fix)
 	}
-	b.WriteString("\nThe TypeScript client has [additional codes](js-client.md#errors).\n")
-	testenv.Written(t, "../docs/reference/errors.md", []byte(b.String()), *update)
+	page := errorsHead +
+		"\n## Common errors\n\n" + errorsColumns + common.String() +
+		"\n## Other errors\n\nA `sid` is the id that a client gives to a subscription.\n\n" + errorsColumns + other.String() +
+		"\nThe TypeScript client has [additional codes](js-client.md#errors).\n"
+	testenv.Written(t, "../docs/reference/errors.md", []byte(page), *update)
 	testenv.Written(t, "../spec/vectors/errors.json", wire.Codes(), *update)
 }
 

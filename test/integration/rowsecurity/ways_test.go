@@ -259,12 +259,12 @@ func TestEveryWayToDataFollowsEveryKindOfRule(t *testing.T) {
 }
 
 func TestReferenceListsEveryWayPastARule(t *testing.T) {
-	page := string(must(os.ReadFile("../../../docs/reference/permissions.md")))
+	page := string(must(os.ReadFile("../../../spec/access.md")))
 	_, section, _ := strings.Cut(page, "\n## Where a rule does not apply\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, w := range ways {
 		if w.exception != "" && !strings.Contains(section, "| "+w.exception) {
-			t.Errorf("the reference has no row for %q", w.exception)
+			t.Errorf("spec/access.md has no row for %q", w.exception)
 		}
 	}
 }
