@@ -1,7 +1,7 @@
 // Turns the repository's Markdown into the sources of the site.
 import { rmSync } from 'node:fs'
 import { posix } from 'node:path'
-import { collect, listedPages, mapLinks, writeAll } from '../js/scripts/manual.mjs'
+import { collect, listedPages, mapLinks, read, writeAll } from '../js/scripts/manual.mjs'
 
 const HOME = 'README.md'
 
@@ -15,8 +15,8 @@ const withTabs = (text) =>
 /** The generator has no task lists, and would print their brackets. */
 const withPlainLists = (text) => text.replace(/^- \[ \] /gm, '- ')
 
-/** The pages of the site beyond those of the index: what they link to, except folders' READMEs. */
-const isOnSite = (path) => /^(docs\/.*|spec\/.*|[A-Z]+)\.md$/.test(path)
+/** The site also has the pages that are only linked, except those of spec and other folders. */
+const isOnSite = (path) => /^(docs\/.*|[A-Z]+)\.md$/.test(path)
 
 const sourceOf = (path) => (path === HOME ? 'index.md' : path)
 
@@ -32,4 +32,14 @@ export function writePages(folder) {
   rmSync(folder, { recursive: true, force: true })
   writeAll(folder, sources)
   return files
+}
+
+/** Returns a redirect for each page that has been merged into another, by its file on the site. */
+export function redirects(base) {
+  const asHtml = (path) => path.replace('.md', '.html')
+  return Object.entries(JSON.parse(read('site/moved.json'))).map(([from, to]) => {
+    const url = base + asHtml(to)
+    const head = `<!doctype html><title>Moved</title><meta http-equiv="refresh" content="0; url=${url}">`
+    return [asHtml(from), `${head}<a href="${url}">This page has moved.</a>\n`]
+  })
 }

@@ -4,7 +4,7 @@ import { defineConfig } from 'vitepress'
 import { tabsMarkdownPlugin } from 'vitepress-plugin-tabs'
 import { INDEX, read, repository, sections, writeAll } from '../../js/scripts/manual.mjs'
 import { problemsOf } from '../check.mjs'
-import { writePages } from '../pages.mjs'
+import { redirects, writePages } from '../pages.mjs'
 
 const base = process.env.SITE_BASE ?? '/'
 const served = writePages(fileURLToPath(new URL('../.pages', import.meta.url)))
@@ -22,6 +22,15 @@ function literalCode(md) {
   for (const kind of ['code_inline', 'code_block']) {
     const render = md.renderer.rules[kind]
     md.renderer.rules[kind] = (...args) => render(...args).replace('<code', '<code v-pre')
+  }
+}
+
+/** Passes each Mermaid block to the component that draws it. */
+function diagrams(md) {
+  const render = md.renderer.rules.fence
+  md.renderer.rules.fence = (tokens, i, ...rest) => {
+    if (tokens[i].info !== 'mermaid') return render(tokens, i, ...rest)
+    return `<Diagram source="${md.utils.escapeHtml(tokens[i].content)}" />`
   }
 }
 
@@ -54,7 +63,7 @@ export default defineConfig({
     // The Markdown is GitHub's: it has that site's anchors, and braces mean nothing.
     anchor: { slugify: slug },
     attrs: { disable: true },
-    config: (md) => md.use(tabsMarkdownPlugin).use(literalCode).use(describeCells),
+    config: (md) => md.use(tabsMarkdownPlugin).use(literalCode).use(describeCells).use(diagrams),
   },
   themeConfig: {
     logo: { src: icon, alt: '' },
@@ -68,6 +77,7 @@ export default defineConfig({
   vite: { build: { chunkSizeWarningLimit: 2000 } },
   buildEnd({ outDir }) {
     writeAll(outDir, served)
+    writeAll(outDir, redirects(base))
     const problems = problemsOf(outDir, base)
     if (problems.length) throw new Error(problems.join('\n'))
   },
