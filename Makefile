@@ -268,4 +268,4 @@ vuln:
 	$(call TOOL,vuln) govulncheck ./...
 
 clean:
-	rm -rf dist site/dist site/node_modules js/llms.txt js/dist js/node_modules js/e2e/node_modules bench/bin tidewire
+	rm -rf dist site/dist site/node_modules js/llms.txt js/SKILL.md js/dist js/node_modules js/e2e/node_modules bench/bin tidewire

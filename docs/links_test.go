@@ -122,26 +122,44 @@ func TestBrokenLinksAreReported(t *testing.T) {
 
 func TestPagesNamedInSourceExist(t *testing.T) {
 	t.Parallel()
-	page := regexp.MustCompile(`\b(?:docs|spec|bench)/[\w/-]+\.md`)
+	page := regexp.MustCompile(`\b(?:docs|spec|bench)/[\w/-]+\.md(?:#[\w-]+)?`)
 	sources := files(t, repository, ".go", ".ts", ".tsx", ".jsx", ".yaml", ".service")
 	delete(sources, "docs/links_test.go")
 	for name, text := range sources {
 		for _, target := range page.FindAllString(text, -1) {
-			if _, err := fs.Stat(repository, target); err != nil {
-				t.Errorf("%s: no file %s", name, target)
+			file, anchor, _ := strings.Cut(target, "#")
+			content, err := fs.ReadFile(repository, file)
+			if err != nil || anchor != "" && !slices.Contains(anchors(string(content)), anchor) {
+				t.Errorf("%s: no file or heading %s", name, target)
 			}
 		}
 	}
 }
 
 // The pages about internals are for contributors, who reach them through ARCHITECTURE.md.
-func TestIndexForLanguageModelsListsTheManual(t *testing.T) {
+func TestIndexListsTheManual(t *testing.T) {
 	t.Parallel()
 	manual := []string{"ARCHITECTURE.md", "spec/protocol.md"}
 	for name := range files(t, repository, ".md") {
-		if strings.HasPrefix(name, "docs/") && !strings.HasPrefix(name, "docs/internals/") {
+		if strings.HasPrefix(name, "docs/") && !strings.HasPrefix(name, "docs/internals/") && name != "docs/README.md" {
 			manual = append(manual, name)
 		}
 	}
 	sameNames(t, manual, captures(t, `\]\(([^)]+)\)`, "llms.txt"))
+}
+
+// llms.txt has its own introduction, and then the sections of docs/README.md.
+func TestIndexForLanguageModelsIsGenerated(t *testing.T) {
+	const firstSection = "\n## "
+	got := files(t, repository, ".txt")["llms.txt"]
+	introduction, _, _ := strings.Cut(got, firstSection)
+	_, sections, _ := strings.Cut(files(t, repository, ".md")["docs/README.md"], firstSection)
+	want := introduction + firstSection + strings.NewReplacer("](../", "](", "](", "](docs/").Replace(sections)
+	if *update {
+		if err := os.WriteFile("../llms.txt", []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if got != want {
+		t.Error("llms.txt differs from docs/README.md: run go test ./docs -update")
+	}
 }

@@ -1381,7 +1381,7 @@ paths:
           content: {text/plain: {schema: {type: string}}}
 components:
   securitySchemes:
-    key: {type: http, scheme: bearer, description: A backend key of the server's configuration. docs/operations/console.md lists the roles.}
+    key: {type: http, scheme: bearer, description: A backend key of the server's configuration. docs/operations/monitoring.md#roles lists the roles.}
     link: {type: http, scheme: bearer, description: "What follows `#link=` in the output of `tidewire console`. It works once, within a minute."}
     token: {type: http, scheme: bearer, description: "The token of a client, if the server asks for one."}
   parameters:

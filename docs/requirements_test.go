@@ -14,7 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-var update = flag.Bool("update", false, "write the tests in requirements.md anew")
+var update = flag.Bool("update", false, "write llms.txt, and the tests in requirements.md, anew")
 
 var (
 	shows    = regexp.MustCompile(`(?m)^\s*// Shows ((?:[A-Z]\d\d(?:, | and )?)+)\.\n`)

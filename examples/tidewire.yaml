@@ -76,7 +76,7 @@ channels:
     #   write: id IN WRITABLE organization
     #   barrier: true
     #   every: 10s # accepts this delay under policies that are only reread at an interval
-    #   never_reused: false # for objects, streams and documents: docs/reference/reused-keys.md
+    #   never_reused: false # for objects, streams and documents: docs/guides/security.md#reused-keys
     # state: app # the backend supplies initial data; needs history
     # For slow subscribers: drop-newest (default), drop-oldest, disconnect, latest, or catch-up
     # (default with history).

@@ -36,7 +36,7 @@ var notRun = map[string]string{
 	`docs/operations/sqlite.md: drops=$(sqlite3 app.db "SELECT 'DROP TRIGGER ' || name || ';' FROM sqlite_master`:                           "storage/sqlite/guest_test.go runs the same statements",
 	"docs/guides/quickstart.md: tidewire dev":                                                                                               "make browser runs it",
 	"docs/guides/quickstart.md: <script type=\"module\">":                                                                                   "js/e2e/dev.test.ts runs it",
-	"docs/guides/init.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                          "TestInitGuideAllowsMovesWithinATenant runs it",
+	"docs/guides/quickstart.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                    "TestInitGuideAllowsMovesWithinATenant runs it",
 	"docs/operations/deploy.md: location / {":                                                                                               "js/e2e/stack.test.ts runs it",
 	"docs/reference/query-language.md: condition = condition OR condition | condition AND condition | NOT condition | ( condition ) | test": "a grammar",
 }
@@ -113,7 +113,8 @@ func TestEveryExampleOfTheDocumentationIsKnown(t *testing.T) {
 	for _, e := range examples(t) {
 		_, skipped := notRun[e.String()]
 		known := strings.Contains("go yaml sh sql ts tsx vue svelte "+frameworks, e.language) && e.language != ""
-		if !skipped && !known && e.page != schemaChanges {
+		isDiagram := e.language == "mermaid"
+		if !skipped && !known && !isDiagram && e.page != schemaChanges {
 			t.Errorf("no test runs %s", e)
 		}
 		delete(left, e.String())
@@ -424,14 +425,14 @@ func TestTheReadmeWorksAsAWhole(t *testing.T) {
 
 func TestTheTutorialIsValid(t *testing.T) {
 	t.Parallel()
-	blocks := map[string]string{}
+	blocks := map[string][]string{}
 	for _, e := range examples(t) {
 		if e.page == tutorial {
-			blocks[e.language] = e.text
+			blocks[e.language] = append(blocks[e.language], e.text)
 		}
 	}
-	path, _ := sqliteFile(t, blocks["sql"])
-	config := writeConfig(t, strings.Replace(blocks["yaml"], "app.db", path, 1))
+	path, _ := sqliteFile(t, blocks["sql"][0])
+	config := writeConfig(t, strings.Replace(joinBlocks(blocks["yaml"]), "app.db", path, 1))
 	run := func(args ...string) string {
 		out, _, err := tw(t, env{"JWT_SECRET": jwtSecret}, append(args, "-c", config)...)
 		if err != nil {

@@ -32,7 +32,7 @@ const ms = (value: number | undefined) => (value === undefined ? '–' : value.t
 const TARGETS = [0.3, 20, 2000]
 const SLACK = 5
 
-// The figures of docs/benchmarks.md. It installs Replicache for itself.
+// The figures of bench/README.md. It installs Replicache for itself.
 describe.runIf(SPEED)('a list of 1,000 rows in the browser', { timeout: 300_000 }, () => {
   let browser: Browser
   let server: DemoServer

@@ -4,6 +4,7 @@ import { delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, inject, it } from 'vitest'
 import { unpackTidewire } from './locked.js'
+import { joinConfigs } from './printed.js'
 import { project } from './project.js'
 import { documented } from './site.js'
 import { pack } from './starter.js'
@@ -11,7 +12,9 @@ import { pack } from './starter.js'
 it('the guide passes as printed, in Vitest with the packed package', () => {
   const root = project({
     'schema.sql': documented('guides/tutorial.md', 'CREATE TABLE'),
-    'tidewire.yaml': documented('guides/tutorial.md', 'entities:'),
+    'tidewire.yaml': joinConfigs(
+      ...['env_file', 'mutations:', 'IN VISIBLE', 'channels:'].map((step) => documented('guides/tutorial.md', step)),
+    ),
     'rules.test.ts': documented('guides/testing.md', 'startTestServer'),
     'src/teams.gen.ts': readFileSync(
       new URL('../../cmd/tidewire/testdata/tutorial.gen.ts.txt', import.meta.url),

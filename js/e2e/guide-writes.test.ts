@@ -81,11 +81,11 @@ it('a declared mutation changes a card', async () => {
 })
 
 it('a backend writes and asks as a user', async () => {
-  const { card } = await run('guides/backend-library.md', 'job-42')
+  const { card } = await run('guides/backends.md', 'job-42')
   expect(await stored(card.id)).toBe('Call back')
-  expect((await run('guides/backend-library.md', 'job-42')).card).toEqual(card)
+  expect((await run('guides/backends.md', 'job-42')).card).toEqual(card)
   // That block passes no claims, and the rule needs one.
-  const { allowed, tw, card: record } = await run('guides/backend-library.md', 'tw.can')
+  const { allowed, tw, card: record } = await run('guides/backends.md', 'tw.can')
   expect(allowed).toBe(false)
   expect(await tw.can(record(7), 'update', { actor: { id: 'ann', claims: { org: 'acme' } } })).toBe(true)
 })
@@ -204,7 +204,7 @@ it('a backend publishes, and reads who is present', async () => {
   const me = room.presence({ name: 'Ann' })
   me.subscribe(() => {})
   await expect.poll(() => [list.getSnapshot().status, me.getSnapshot().total]).toEqual(['live', 1])
-  const { members } = await run('guides/backend-library.md', 'tw.publish')
+  const { members } = await run('guides/backends.md', 'tw.publish')
   expect(members).toMatchObject([{ id: 'ann', data: { name: 'Ann' } }])
   await expect.poll(() => list.getSnapshot().messages).toMatchObject([{ data: { text: 'hi' } }])
 })

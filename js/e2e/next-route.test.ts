@@ -9,7 +9,7 @@ import { pack, Starter } from './starter.js'
 const SECRET = 'the-secret-that-the-backend-has'
 const KEY = 'backend-key-0123456789'
 
-const guide = documented('guides/backend-library.md', 'export const POST')
+const guide = documented('guides/backends.md', 'export const POST')
 // The guide's route, with bodies for the functions that it only declares. GET returns its log.
 const route = `${guide.replace(/^declare .*$/gm, '').replace('console.log', 'log.push')}
 const log: string[] = []

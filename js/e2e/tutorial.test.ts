@@ -6,8 +6,9 @@ import { fileURLToPath } from 'node:url'
 import type { Page } from 'playwright-core'
 import { build, preview } from 'vite'
 import { expect, inject, it, onTestFinished } from 'vitest'
-import { launch } from './browser.js'
+import { launch, screenshot, screenshotFolder } from './browser.js'
 import { unpackTidewire } from './locked.js'
+import { joinConfigs } from './printed.js'
 import { documented } from './site.js'
 import { pack } from './starter.js'
 
@@ -22,7 +23,10 @@ function createProject(): string {
     symlinkSync(fileURLToPath(new URL(`../node_modules/${name}`, import.meta.url)), join(root, 'node_modules', name))
   }
   mkdirSync(join(root, 'src'))
-  writeFileSync(join(root, 'index.html'), '<div></div><script type="module" src="/src/main.tsx"></script>')
+  writeFileSync(
+    join(root, 'index.html'),
+    '<body style="font-family: system-ui; margin: 24px"><div></div><script type="module" src="/src/main.tsx"></script>',
+  )
   writeFileSync(join(root, 'tsconfig.json'), '{"compilerOptions": {"jsx": "react-jsx"}}')
   writeFileSync(
     join(root, 'src/main.tsx'),
@@ -56,41 +60,62 @@ it('the tutorial works as it is written', async () => {
   const { host } = new URL(/dev on (\S+)/.exec(output)?.[1] ?? '')
   writeFileSync(join(root, '.env.local'), `${readFileSync(join(root, '.env.local'))}VITE_HOST=${host}\n`)
 
-  writeFileSync(join(root, 'src/App.tsx'), block('function App'))
-  await build({ root, logLevel: 'error' })
+  const read = (file: string) => readFileSync(join(root, file), 'utf8')
+  /** Saves blocks under the names in their first lines, and builds the page. */
+  async function save(...blocks: string[]) {
+    for (const code of blocks) writeFileSync(join(root, 'src', code.slice('// '.length, code.indexOf('\n'))), code)
+    await build({ root, logLevel: 'error' })
+  }
+  /** Changes the configuration of the running server, and waits for a new definition. */
+  async function declare(text: string, definition: string) {
+    writeFileSync(join(root, 'tidewire.yaml'), joinConfigs(read('tidewire.yaml'), block(text)))
+    await expect.poll(() => read('src/teams.gen.ts')).toContain(`const ${definition} `)
+  }
+
+  await save(block('// connect.ts'), block('// Tasks.tsx'), block('// App.tsx'))
   const site = await preview({ root, logLevel: 'silent', preview: { host: '127.0.0.1', port: 0 } })
   onTestFinished(() => site.close())
   const browser = await launch()
   onTestFinished(() => browser.close())
-  const [ann, bob] = [await browser.newPage(), await browser.newPage()]
+  const [ann, bob] = [await browser.newPage({ viewport: { width: 480, height: 440 } }), await browser.newPage()]
   const url = site.resolvedUrls?.local[0] ?? ''
   await ann.goto(url)
-  const ONLINE = '[aria-label=Design] p:first-of-type'
-  await shows(ann, ONLINE).toEqual(['Online: ann'])
-  await bob.goto(`${url}?bob`)
-  await shows(ann, 'h2').toEqual(['Design', 'Finance'])
-  await shows(bob, 'h2').toEqual(['Design'])
-  await shows(ann, ONLINE).toEqual(['Online: ann, bob'])
+  await shows(ann, 'p').toEqual(['Draw the logo'])
+  run('UPDATE tasks')
+  await shows(ann, 'p').toEqual(['Draw the icon'])
 
-  const TASKS = '[aria-label=Design] p:has(button)'
-  const both = ['Draw the logo Delete', 'Pick a font Delete']
-  await bob.fill('input', 'Pick a font')
-  await bob.keyboard.press('Enter')
+  await declare('mutations:', 'addTask')
+  await save(block('useMutation'))
+  await ann.reload()
+  const TASKS = 'p:has(button):not([role])'
+  await shows(ann, TASKS).toEqual(['Draw the icon Delete'])
+  await ann.context().setOffline(true)
+  await ann.fill('input', 'Pick a font')
+  await ann.keyboard.press('Enter')
+  const both = ['Draw the icon Delete', 'Pick a font Delete']
   await shows(ann, TASKS).toEqual(both)
+  await ann.context().setOffline(false)
+
+  await declare('IN VISIBLE', 'teams')
+  await save(block('useOutbox'))
+  await bob.goto(`${url}?bob`)
+  await shows(bob, 'h2').toEqual(['Design'])
+  await shows(bob, TASKS).toEqual(both)
   await bob.locator('button').first().click()
   await shows(bob, '[role=alert]').toEqual([expect.stringContaining('You may not do that.')])
   await shows(bob, TASKS).toEqual(both)
   await bob.getByText('Dismiss').click()
 
-  await ann.context().setOffline(true)
-  await shows(ann, '[role=status]').toEqual(['Connecting… Unsaved changes: 0'])
-  await ann.locator('[aria-label=Finance] input').fill('File the taxes')
-  await ann.keyboard.press('Enter')
-  await shows(ann, '[role=status]').toEqual(['Connecting… Unsaved changes: 1'])
-  await ann.context().setOffline(false)
-  const saved = () =>
-    execFileSync('sqlite3', ['-cmd', '.timeout 5000', 'app.db', 'SELECT title FROM tasks'], { cwd: root })
-  await expect.poll(() => String(saved())).toContain('File the taxes')
+  await declare('channels:', 'teamChannel')
+  const app = block('useOutbox').replace('</h2>', '</h2><Online team={team.id} />')
+  await save(block('// Online.tsx'), `${app}import { Online } from './Online.js'`)
+  await ann.reload()
+  await shows(ann, 'h2').toEqual(['Design', 'Finance'])
+  const ONLINE = '[aria-label=Design] p:first-of-type'
+  await shows(ann, ONLINE).toEqual(['Online: ann'])
+  await bob.reload()
+  await shows(ann, ONLINE).toEqual(['Online: ann, bob'])
+  await screenshot(ann, { path: join(screenshotFolder('tutorial'), 'tutorial.png') })
 
   run('DELETE FROM members')
   await shows(bob, 'main').toEqual(['You are in no team.'])

@@ -62,7 +62,8 @@ function examples(): Map<string, string> {
   for (const page of ['README.md', ...pages]) {
     const blocks = [...readFileSync(`${root}/${page}`, 'utf8').matchAll(/^```(tsx?)\n(.*?)^```$/gms)]
     blocks.forEach(([, language, code = ''], i) => {
-      if (code.startsWith('// editor.ts')) found.set(`${root}/js/e2e/editor.ts`, code)
+      const imported = /^\/\/ (editor.ts|connect.ts|Tasks.tsx)/.exec(code)?.[1]
+      if (imported) found.set(`${root}/js/e2e/${imported}`, code)
       found.set(`${root}/js/e2e/${page.replaceAll('/', '.')}.${i}.${language}`, `${code.includes("/solid'") ? '/** @jsxImportSource solid-js */' : ''}${code}\n${GIVEN}\nexport {}`)
     })
   }

@@ -1,4 +1,4 @@
-// Puts the manual into the package: its files go below dist/manual, and llms.txt at the top.
+// Puts the manual into the package: below dist/manual, with llms.txt and SKILL.md at the top.
 import { rmSync } from 'node:fs'
 import { collect, INDEX, listedPages, mapLinks, writeAll } from './manual.mjs'
 
@@ -7,4 +7,5 @@ const FOLDER = 'dist/manual'
 const files = collect(listedPages())
 rmSync(FOLDER, { recursive: true, force: true })
 writeAll(FOLDER, files)
-writeAll('.', [[INDEX, mapLinks(INDEX, files.get(INDEX), (path, anchor) => `${FOLDER}/${path}${anchor}`)]])
+const atTheTop = (page) => mapLinks(page, files.get(page), (path, anchor) => `${FOLDER}/${path}${anchor}`)
+writeAll('.', Object.entries({ [INDEX]: atTheTop(INDEX), 'SKILL.md': atTheTop('docs/SKILL.md') }))

@@ -43,3 +43,9 @@ it('its llms.txt lists every guide, and their code is unchanged', () => {
     expect(blocks(read(join(installed, path)))).toEqual(blocks(readFileSync(new URL(name, guides), 'utf8')))
   }
 })
+
+it('its SKILL.md names itself, and links into the packed manual', () => {
+  const skill = join(installed, 'SKILL.md')
+  expect(read(skill)).toMatch(/^---\nname: tidewire\ndescription: /)
+  expect(relativeLinks(skill)).toContain('dist/manual/docs/guides/security.md')
+})

@@ -17,7 +17,7 @@ import (
 )
 
 // Beside clients that never read, and others that send as fast as they can, healthy clients get
-// every message in time, and the memory of the server stays within what docs/operations/deploy.md
+// every message in time, and the memory of the server stays within what spec/operations.md
 // states.
 // Shows H03 and H05.
 func TestStalledAndFloodingClientsHarmNoOther(t *testing.T) {
