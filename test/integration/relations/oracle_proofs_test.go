@@ -13,8 +13,9 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// This is [TestEachFrameIsAStateThatItsActorMaySee] for the rules of a [tenant]. Fetches, the feed
-// and the workers are delayed in turn, and revoked rows must leave while no read returns.
+// This is [TestEachFrameIsAStateThatItsActorMaySee] for the rules of a [tenant], with lists, totals,
+// a search and row guards. Fetches, the feed and the workers are delayed in turn, and revoked rows
+// must leave while no read returns.
 func TestEachFrameIsAStateUnderProofs(t *testing.T) {
 	runTrials(t, []string{"sqlite", "postgres", "translated"}, func(tr *trial, seed uint64, rounds int) {
 		tn := newTenant(testenv.NewRand(seed, 3), tr.db.Engine())
@@ -24,6 +25,7 @@ func TestEachFrameIsAStateUnderProofs(t *testing.T) {
 		}
 		tr.prepare(tn.queries)
 		tr.begin()
+		tr.openGuards()
 		retractions := tn.retractions()
 		tr.obstruction = tr.delayWorkers
 		for range 3 {
@@ -96,7 +98,11 @@ func (tr *trial) stalledRound(commits int, next func() string) {
 // awaitRevocations waits until no result shows a row that the last state has and hides.
 func (tr *trial) awaitRevocations(state int) {
 	stored := tr.storedVersions()
+	tr.awaitGuards(state, stored)
 	for _, v := range tr.present() {
+		if tr.queries[v.query].Derived() {
+			continue
+		}
 		hidden := func(version string) bool {
 			return stored[version] && !slices.Contains(tr.seen[sighting{askIndex(v.actor, v.input), version}], state)
 		}
@@ -114,12 +120,14 @@ func (tr *trial) awaitRevocations(state int) {
 	}
 }
 
+// storedVersions returns the versions of all rows, and the rows themselves as [rowOf] names them.
 func (tr *trial) storedVersions() map[string]bool {
 	text := &row.Table{Engine: tr.engine, Columns: []row.Column{{Name: "version", Type: row.Type{Kind: row.Text, Engine: tr.engine}}}}
 	stored := map[string]bool{}
 	for _, table := range entityTables {
 		for _, r := range tr.db.rows(text, query.Statement{SQL: "SELECT '" + table + " ' || id || ' ' || v FROM " + table}) {
 			stored[r[0].Text()] = true
+			stored[rowOf(r[0].Text())] = true
 		}
 	}
 	return stored

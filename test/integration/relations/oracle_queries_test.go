@@ -413,6 +413,10 @@ func (o *oracleSQL) include(parent, parentTable string, inc query.Include) strin
 
 // result returns a statement for the results of a query.
 func (o *oracleSQL) result(def query.Definition) string {
+	if def.Where == searchWhere { // All titles are one letter, and so equally relevant.
+		def.Where = "title = 'B'"
+		def.Order = strings.TrimPrefix(def.Order, "relevance DESC, ")
+	}
 	alias := o.alias()
 	from := o.visible(def.Entity) + " AND " + o.where(def.Where)
 	if !def.Derived() {
@@ -453,6 +457,9 @@ func (o *oracleSQL) versions() string {
 	}
 	return o.forAll(o.array("version", strings.Join(selects, " UNION ALL "), o.alias()))
 }
+
+// rowOf returns the table and the id of a version.
+func rowOf(version string) string { return version[:strings.LastIndex(version, " ")] }
 
 func versionOf(table string, object map[string]any) string {
 	return fmt.Sprint(table, " ", object["id"], " ", object["v"])

@@ -25,6 +25,14 @@ type tenant struct {
 // burst is more comments than the probe of a short list reads.
 const burst = 24
 
+// searchWhere finds the comments with the title B.
+const searchWhere = "search(title, $q)"
+
+const commentsFTS = `CREATE VIRTUAL TABLE comment_fts USING fts5(title);
+	CREATE TRIGGER added AFTER INSERT ON comment BEGIN INSERT INTO comment_fts (rowid, title) VALUES (new.id, new.title); END;
+	CREATE TRIGGER changed AFTER UPDATE OF title ON comment BEGIN UPDATE comment_fts SET title = new.title WHERE rowid = new.id; END;
+	CREATE TRIGGER removed AFTER DELETE ON comment BEGIN DELETE FROM comment_fts WHERE rowid = old.id; END`
+
 func newTenant(r *rand.Rand, engine row.Engine) *tenant {
 	w := &workspace{Rand: r, engine: engine}
 	tn := &tenant{workspace: w, person: 4, issue: 1, last: map[string]int{}}
@@ -37,6 +45,9 @@ func newTenant(r *rand.Rand, engine row.Engine) *tenant {
 		if r.IntN(100) < full && engine == row.PostgreSQL { // Otherwise a delete has only the key.
 			w.setup = append(w.setup, "ALTER TABLE "+table+" REPLICA IDENTITY FULL")
 		}
+	}
+	if engine == row.SQLite {
+		w.setup = append(w.setup, commentsFTS)
 	}
 	tn.fill()
 	if engine == row.PostgreSQL {
@@ -51,10 +62,12 @@ func (tn *tenant) chooseRules() {
 	const open = " AND (points < 3 OR person_id = $actor.id)"
 	const unbanned = " AND NOT EXISTS (SELECT 1 FROM issue_label b WHERE b.issue_id = issue.id AND b.points = 0)"
 	const unblocked = " AND NOT EXISTS (SELECT 1 FROM member b WHERE b.person_id = person.id AND b.points = 0)"
+	// A label shares an issue with the project of the same id, as a page's ancestor does in a tree.
+	const shared = " OR EXISTS (SELECT 1 FROM issue_label s WHERE s.issue_id = issue.id AND s.label_id " + own + ")"
 	inProject := pick(tn.Rand, "project_id "+own, "project_id IN VISIBLE project") // The second is a chain.
 	tn.rules = map[string]string{
 		"project": "id " + own + " AND points < 4",
-		"issue":   inProject + open + pick(tn.Rand, "", unbanned),
+		"issue":   inProject + open + pick(tn.Rand, "", unbanned, shared),
 		"comment": "issue_id IN VISIBLE issue" + pick(tn.Rand, "", open),
 		"person":  "id IN (SELECT person_id FROM member WHERE " + inProject + ")" + pick(tn.Rand, "", "", unblocked),
 		"member":  "person_id = $actor.id",
@@ -117,7 +130,21 @@ func (tn *tenant) queries() []query.Definition {
 		all[i].Columns = version
 	}
 	all[len(all)-1].Columns = nil // Its key may not be its id.
-	return all
+	return append(all, tn.search(), tn.totals("comment", ""), tn.totals("comment", "person_id = $p AND points < 4"), tn.totals("issue", ""))
+}
+
+func (tn *tenant) search() query.Definition {
+	return query.Definition{
+		Name: "found", Entity: "comment", Where: searchWhere, Input: map[string]query.Param{"q": {Default: []byte(`"b"`)}},
+		Order: "relevance DESC, id DESC", Limit: pick(tn.Rand, 0, 3), Columns: []string{"v"},
+	}
+}
+
+func (tn *tenant) totals(entity, where string) query.Definition {
+	def := query.Definition{Name: fmt.Sprint(entity, "Totals", len(where)), Entity: entity, Where: where}
+	def.Values = map[string]string{"n": "count(*)", "x": pick(tn.Rand, "sum(v)", "sum(points)", "max(v)")}
+	def.Group = pick(tn.Rand, nil, []string{"person_id"}, []string{referencesOf(entity)[0].column})
+	return def
 }
 
 // transaction returns random writes. They may violate a constraint.
@@ -198,11 +225,13 @@ func (tn *tenant) openIssue() []string {
 
 func (tn *tenant) changeComments() []string {
 	recent := fmt.Sprint("id > ", tn.last["comment"]-pick(tn.Rand, 1, 2, 2, burst-3))
-	switch tn.IntN(5) {
+	switch tn.IntN(7) {
 	case 0, 1:
 		return []string{"DELETE FROM comment WHERE " + recent}
 	case 2:
 		return []string{tn.update("comment", "issue_id", fmt.Sprint(pick(tn.Rand, 1, 3, tn.issue)), recent)}
+	case 3, 4:
+		return []string{tn.update("comment", "title", pick(tn.Rand, "'B'", "'c'"), recent)}
 	}
 	return []string{tn.post(pick(tn.Rand, 1, 2, tn.issue), tn.person, 1)}
 }

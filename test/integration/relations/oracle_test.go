@@ -74,6 +74,7 @@ type trialCounts struct {
 	Frames           int // that equal a state of the database
 	EarlyRevocations int // frames that do not, and could only be checked for hidden rows
 	Resumes          int
+	Verdicts         int // of row guards
 	Audits           int
 	Comparisons      int // of a maintained result, a fresh read and the database
 	NonEmpty         int // comparisons with rows
@@ -104,10 +105,12 @@ type trial struct {
 	statements    []string // the oracle of each query
 	versionsSQL   string
 	viewers       []*viewer
+	guards        *guards
 
-	transactions []string           // transactions[n] leads from state n to n+1
-	states       [][][]string       // the expected rows, by state, query and [askIndex]
-	seen         map[sighting][]int // the states in which an actor could see a version of a row
+	transactions []string            // transactions[n] leads from state n to n+1
+	states       [][][]string        // the expected rows, by state, query and [askIndex]
+	seen         map[sighting][]int  // the states in which an actor could see a version of a row
+	seenRows     []map[sighting]bool // by state: the rows that it could see, whatever their version
 
 	mu       sync.Mutex // guards below
 	received map[*live.Entry][]receipt
@@ -212,6 +215,7 @@ func (tr *trial) startEngines() {
 	}
 	options.Audit = testenv.Size(0, 2*time.Millisecond)
 	tr.e.Engine = run(t, options)
+	tr.configureGuards()
 	t.Cleanup(func() {
 		stats := tr.e.Stats()
 		tr.counts.Audits += int(stats.Audits)
@@ -269,12 +273,15 @@ func (tr *trial) recordState(db *database) {
 		}
 	}
 	tr.states = append(tr.states, state)
+	rows := map[sighting]bool{}
+	tr.seenRows = append(tr.seenRows, rows)
 	for ask, r := range db.rows(text, query.Statement{SQL: tr.versionsSQL}) {
 		var versions []string
 		must(0, json.Unmarshal([]byte(r[0].Text()), &versions))
 		for _, version := range versions {
 			s := sighting{ask, version}
 			tr.seen[s] = append(tr.seen[s], len(tr.states)-1)
+			rows[sighting{ask, rowOf(version)}] = true
 		}
 	}
 }
@@ -358,6 +365,7 @@ func (tr *trial) round(commits int, next func() string) {
 			joins.Go(tr.feed.reset)
 		}
 		tr.commit(n)
+		joins.Go(func() { tr.passBarrier(n + 1) })
 		time.Sleep(pick[time.Duration](tr.Rand, 0, 0, 1, 4) * time.Millisecond) // varies what the next commit meets
 	}
 	release()
@@ -377,6 +385,7 @@ func (tr *trial) checkRound() {
 		tr.checkFrames(v, lingered)
 		tr.checkResume(v)
 	}
+	tr.checkGuards()
 	tr.compare(tr.IntN(3) == 0)
 }
 
