@@ -15,8 +15,9 @@ import (
 // is [dependent] in everything but the changes of the aggregated table: these reach the entry as
 // rows to add and to remove, and change the totals of their groups.
 //
-// The result is read again when an inner row of a subquery changes, when the old version of a row
-// is unknown, and when [tally.Totals.Apply] or the window cannot decide.
+// The result is read again when an inner row that it keeps changes, when the old version of a row
+// is unknown, and when [tally.Totals.Apply] or the window cannot decide. If its rule has proofs, it
+// keeps only the actor's own rows, and gets the others with each change from its [counter].
 type aggregated struct{ *dependent }
 
 // spareGroups is the number of groups that a result with a limit keeps beyond its window. Any group
@@ -107,12 +108,23 @@ func (en *Entry) touchDeltas(deltas []depend.Delta) {
 	}
 }
 
-func (aggregated) decide(en *Entry, w *window, j job, touches []touch, _ gaps) ([]touch, outcome) {
-	hits := append([]hit{j.hit}, j.more...)
-	touches, ok := w.applyToTotals(hits, touches)
-	if !ok || !w.decides(touches) || w.keepsTooManyGroups(en.e.opts.MaxEntryBytes) {
-		w.totals = nil // They may have taken a part of the job.
+func (kind aggregated) decide(_ *Entry, w *window, j job, touches []touch, _ gaps) ([]touch, outcome) {
+	if j.hit.kind == hitCounted {
+		return kind.decideCounted(w, j, touches)
+	}
+	if w.totals == nil {
 		return nil, outcomeReread
+	}
+	hits := append([]hit{j.hit}, j.more...)
+	var changes sourceChanges
+	for _, h := range hits {
+		if !changes.add(w, h.kind, h.img.row, w.sets.MatchSource(h.img.row)) {
+			return nil, outcomeReread
+		}
+	}
+	touches, needs := kind.apply(w, changes, touches)
+	if needs != outcomeApply {
+		return nil, needs
 	}
 	for _, h := range hits {
 		if h.kind == hitAdded {
@@ -124,25 +136,37 @@ func (aggregated) decide(en *Entry, w *window, j job, touches []touch, _ gaps) (
 	return touches, outcomeApply
 }
 
-// applyToTotals applies the hits of a job to the totals, and appends the groups that have changed.
-// ok is false if the result has to be read.
-func (w *window) applyToTotals(hits []hit, touches []touch) (_ []touch, ok bool) {
-	if w.totals == nil {
-		return nil, false
+// sourceChanges are the rows that a job adds to some totals, and those that it removes.
+type sourceChanges struct{ added, removed []row.Row }
+
+// add takes a row of a hitAdded or a hitRemoved if the window counts it. matches says whether the
+// query does. It reports whether memory could decide that.
+func (c *sourceChanges) add(w *window, kind hitKind, source row.Row, matches query.Truth) bool {
+	switch counts := w.counts(source, matches); {
+	case counts == query.Unknown:
+		return false
+	case counts == query.False:
+	case kind == hitAdded:
+		c.added = append(c.added, source)
+	default:
+		c.removed = append(c.removed, source)
 	}
-	var added, removed []row.Row
-	for _, h := range hits {
-		switch counts := w.counts(h.img.row); {
-		case counts == query.Unknown:
-			return nil, false
-		case counts == query.False:
-		case h.kind == hitAdded:
-			added = append(added, h.img.row)
-		default:
-			removed = append(removed, h.img.row)
-		}
+	return true
+}
+
+// apply changes the totals of a window, and appends the groups that have changed.
+func (kind aggregated) apply(w *window, changes sourceChanges, touches []touch) ([]touch, outcome) {
+	touches, ok := w.applyToTotals(changes, touches)
+	if !ok || !w.decides(touches) || w.keepsTooManyGroups(kind.en.e.opts.MaxEntryBytes) {
+		w.totals = nil // They may have taken a part of the job.
+		return nil, outcomeReread
 	}
-	changes, ok := w.totals.Apply(added, removed)
+	return touches, outcomeApply
+}
+
+// applyToTotals appends the groups that have changed. ok is false if the result has to be read.
+func (w *window) applyToTotals(source sourceChanges, touches []touch) (_ []touch, ok bool) {
+	changes, ok := w.totals.Apply(source.added, source.removed)
 	for _, c := range changes {
 		var now *image
 		if c.New != nil {
@@ -160,9 +184,9 @@ func (w *window) applyToTotals(hits []hit, touches []touch) (_ []touch, ok bool)
 	return touches, ok
 }
 
-// counts says whether a row of the source is part of the totals that the window keeps.
-func (w *window) counts(source row.Row) query.Truth {
-	matches := w.sets.MatchSource(source)
+// counts says whether a row of the source is part of the totals that the window keeps. matches says
+// whether it meets the query's conditions.
+func (w *window) counts(source row.Row, matches query.Truth) query.Truth {
 	if matches == query.False || !w.totals.partial {
 		return matches
 	}

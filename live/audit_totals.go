@@ -165,9 +165,12 @@ func (e *Engine) compareTotals(en, control *Entry) totalsVerdict {
 }
 
 // hasIdleTotalsLocked reports whether the entry's totals include every commit that has reached it.
-// No worker has its window then.
+// No worker has its window then. The caller also holds the lock of the dependents.
 func (en *Entry) hasIdleTotalsLocked() bool {
 	idle := !en.scheduled && len(en.jobs) == 0 && en.read.phase == readNone && !en.read.blocked()
+	if s, ok := en.strategy().(aggregated); ok && s.counted.isBehindLocked() {
+		return false
+	}
 	return idle && !en.plan.table.broken.Load() && en.win != nil && en.win.totals != nil
 }
 

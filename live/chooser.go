@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/choice"
 	"github.com/tidewire/tidewire/live/internal/nest"
@@ -52,11 +53,11 @@ func (d *dependents) fileChosenLocked(ctx context.Context, en *Entry, rd *readin
 }
 
 func (d *dependents) startChooserLocked(ctx context.Context, e *Engine, p *plan) *chooser {
-	ctx, stop := context.WithCancel(ctx)
+	ctx, stop := context.WithCancel(lanes.With(ctx, lanes.Work{Access: p.t.verdictOnly}))
 	c := &chooser{e: e, plan: p, wake: make(chan struct{}, 1), stop: stop}
 	c.router = choice.NewRouter(p.proved, d.includes, d.router.OldRows, c)
 	d.choosers[p] = c
-	d.waiting.Go(func() { c.run(ctx) })
+	d.waiting.Go(func() { e.runWhenRoused(ctx, c.wake, c.runRound) })
 	return c
 }
 
@@ -105,10 +106,7 @@ func (c *chooser) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
 // endStepLocked returns the entries that have got a job, and has a waiting round run.
 func (c *chooser) endStepLocked() (touched []*Entry) {
 	if c.router.Busy() {
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		rouse(c.wake)
 	}
 	touched = c.touched
 	c.touched = nil
@@ -183,12 +181,21 @@ func (c *chooser) touch(en *Entry, h hit) {
 	}
 }
 
-func (c *chooser) run(ctx context.Context) {
+// rouse gives a channel with room for one element that element.
+func rouse(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
+// runWhenRoused calls round for each element of wake, until ctx ends.
+func (e *Engine) runWhenRoused(ctx context.Context, wake <-chan struct{}, round func(context.Context)) {
 	for {
 		select {
-		case <-c.wake:
-			if c.e.outage.overload.await(ctx) == nil { // Its reads could not join the feed before.
-				c.runRound(ctx)
+		case <-wake:
+			if e.outage.overload.await(ctx) == nil { // Its reads could not join the feed before.
+				round(ctx)
 			}
 		case <-ctx.Done():
 			return

@@ -206,17 +206,9 @@ func (c *cut) torn(rd *reading) bool {
 // confirmed means that the feed has passed the read.
 func (c *cut) join(ctx context.Context, rd *reading, confirmed bool) error {
 	en, t := rd.en, rd.plan.table
-	var route *query.Bound
-	if rd.gate == nil {
-		var err error
-		rd.res.sets = rd.tracker.Sets()
-		route, err = rd.res.sets.Route()
-		if err == nil && rd.chooses() {
-			rd.list, err = choice.NewList(rd.inner, rd.proved, rd.tracker)
-		}
-		if err != nil {
-			return err
-		}
+	route, err := rd.route()
+	if err != nil {
+		return err
 	}
 	rd.findBoundary()
 	en.e.dependents.mu.Lock()
@@ -228,6 +220,7 @@ func (c *cut) join(ctx context.Context, rd *reading, confirmed bool) error {
 		return errOthers
 	}
 	en.e.dependents.fileChosenLocked(ctx, en, rd)
+	en.e.dependents.fileCountedLocked(ctx, rd, c.kept)
 	t.rerouteLocked(en, route)
 	c.replay(rd)
 	if confirmed && c.complete() {
@@ -256,6 +249,26 @@ func (c *cut) join(ctx context.Context, rd *reading, confirmed bool) error {
 		rd.inner.revokeInLocked(timing.RevokeAfter.Duration() - time.Duration(en.e.now()-en.read.began))
 	}
 	return nil
+}
+
+// route returns the condition under which changes reach the result of a read, or nil for a gate. It
+// also prepares the result's place with a chooser or a counter.
+func (rd *reading) route() (_ *query.Bound, err error) {
+	if rd.gate != nil {
+		return nil, nil
+	}
+	rd.res.sets = rd.tracker.Sets()
+	switch {
+	case rd.counts():
+		rd.totals, err = choice.NewTotal(rd.inner, rd.proved, rd.tracker)
+		return rd.bound, err
+	case rd.chooses():
+		rd.list, err = choice.NewList(rd.inner, rd.proved, rd.tracker)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return rd.res.sets.Route()
 }
 
 // replay queues the transactions that a reading lacks. The includes are in their present state

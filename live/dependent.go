@@ -28,6 +28,8 @@ type dependent struct {
 	joined
 	fetch fetching
 	pin   proofPin
+	// counted is nil unless a [counter] follows the entry. The lock of the dependents guards it.
+	counted *countedTotal
 	// declaredReads is how many of the next reads do without proofs. The entry's mu guards it.
 	declaredReads int
 	// readsAllGroups means that the next read borrows nothing, because the last could not be shown
@@ -52,6 +54,8 @@ func (d *dependent) end(en *Entry) {
 	d.pin.closeLocked()
 	en.chosen.removeLocked()
 	en.chosen = nil
+	d.counted.removeLocked()
+	d.counted = nil
 	d.hasProofs = false
 }
 
@@ -78,6 +82,15 @@ func (d *dependent) unrouteLocked() {
 func (d *dependent) fileLocked(*table, *Entry) {}
 
 func (d *dependent) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
+	touches, needs := d.decideInMemory(w, j, touches, missing)
+	if needs == outcomeReread && len(unsearched(w.q, en.ident.text, j)) > 0 {
+		d.fetch.found = noGroups
+		return nil, outcomeFetch
+	}
+	return touches, needs
+}
+
+func (d *dependent) decideInMemory(w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
 	switch {
 	case missing.has(gapCells), !w.tree.Chooses() && !w.decides(touches):
 		return nil, outcomeReread
@@ -111,6 +124,8 @@ func (d *dependent) beginLocked(rd *reading) intake {
 	switch partial := en.read.phase == evaluationQueued; {
 	case partial && d.fetch.needed != nil:
 		rd.wanted = d.wantedLocked()
+		rd.answers = en.jobs[0].answers()
+		rd.searched = unsearched(rd.plan.q, en.ident.text, en.jobs...)
 		d.fetch.routed = len(en.jobs)
 		return holding
 	case partial:
@@ -120,7 +135,7 @@ func (d *dependent) beginLocked(rd *reading) intake {
 	d.readsAllGroups = false
 	d.chooseFormLocked(rd)
 	if rd.chooses() { // Its few watches have other positions than those that were too large.
-		rd.tracker = depend.New(d, rd.boundFor(rd.proved.Choice.Own), d.tracker)
+		rd.tracker = depend.New(d, rd.ownBound(), d.tracker)
 		return dropping
 	}
 	rd.tracker = depend.New(d, rd.bound, d.tracker)
@@ -180,7 +195,7 @@ func (d *dependent) auditLocked() { d.audit = true }
 
 func (d *dependent) usedLocked() {}
 
-// mark also waits for the rows that a chooser has yet to pass on.
+// mark also waits for the rows that a chooser or a counter has yet to pass on.
 func (d *dependent) mark(en *Entry) *Mark {
 	en.mu.Lock()
 	chosen := d.proved != nil && d.proved.Choice != nil
@@ -194,6 +209,7 @@ func (d *dependent) mark(en *Entry) *Mark {
 		en.chosen.holdBackLocked()
 		en.chosen.chooser.dispatchLocked()
 	}
+	d.counted.awaitLocked()
 	return en.markOwn()
 }
 
@@ -210,9 +226,10 @@ type dependents struct {
 	includes *nest.Store
 	lender   *depend.Lender // over the routers of both
 	choosers map[*plan]*chooser
+	counters map[*plan]*counter
 	cuts     []*cut
 	outdated []outdatedEntry // by the present transaction
-	waiting  sync.WaitGroup  // cuts that wait for the feed, and choosers
+	waiting  sync.WaitGroup  // cuts that wait for the feed, choosers and counters
 }
 
 // maxMissed bounds the changed rows that a stale entry remembers, beyond its own.
@@ -239,6 +256,8 @@ type joined struct {
 	// changed means that more than time has outdated the entry, so memory may lack rows that give
 	// access.
 	changed bool
+	// lostProofs means that its totals may count rows which their proofs no longer allow.
+	lostProofs bool
 }
 
 // resetLocked discards what is shared between entries, because the feed has lost changes. The
@@ -250,6 +269,9 @@ func (d *dependents) resetLocked() {
 	}
 	for _, c := range d.choosers {
 		c.router.Forget()
+	}
+	for _, c := range d.counters {
+		c.totals.Forget()
 	}
 	for _, lease := range d.includes.Reset() {
 		if lease.Owner != nil {
@@ -310,6 +332,7 @@ func (d *dependent) missLocked(en *Entry, jobs ...job) {
 		d.missed = map[nest.RowID]row.Row{}
 	}
 	for _, j := range jobs {
+		d.lostProofs = d.lostProofs || j.mayUncount()
 		for _, h := range append([]hit{j.hit}, j.more...) {
 			if h.img != nil && (len(d.missed) < maxMissed || en.held(h.img.key) != nil) {
 				d.missed[nest.RowID{Key: h.img.key}] = h.img.row

@@ -118,11 +118,13 @@ func costsOf(en *Entry) (costs []string) {
 		fellBack = kind.viewer.inner.gate == nil || kind.viewer.inner.gate.Wide
 	case *dependent:
 		fellBack = kind.proved != en.plan.proved
+	case aggregated:
+		fellBack = kind.proved != en.plan.proved
 	}
 	if fellBack {
 		costs = append(costs, fmt.Sprintf("this result has fallen back to following all that its actor may see: "+
 			"over %d rows of a rule's table belong to one row, too many included rows are hidden, "+
-			"or the change feed was down", plans.MaxProofRows))
+			"old rows are unknown, or the change feed was down", plans.MaxProofRows))
 	}
 	return costs
 }

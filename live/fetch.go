@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -36,6 +37,9 @@ const (
 
 // errUnconfirmed means that a read cannot join the feed, which is down or has lost changes.
 var errUnconfirmed = errors.New("live: the feed has not confirmed the read")
+
+// noGroups is what a job needs that waits for a chooser, a counter or a search, and for no group.
+var noGroups = []*nest.Group{}
 
 // fetching is what an entry keeps about its fetches.
 type fetching struct {
@@ -153,6 +157,9 @@ func (r *reads) fetch(ctx context.Context, all []*reading) {
 		if routed := rd.en.chosen.awaitLocked(); routed != nil {
 			others = append(others, routed)
 		}
+		for _, a := range rd.answers {
+			others = append(others, a.Ready)
+		}
 	}
 	d.cuts = append(d.cuts, c)
 	var loan *depend.Loan
@@ -163,12 +170,16 @@ func (r *reads) fetch(ctx context.Context, all []*reading) {
 
 	began := time.Now()
 	draft, err := r.loadFetch(ctx, f, loan)
+	searched, searchErr := r.search(ctx, all)
 	cost := time.Since(began) / time.Duration(len(all))
 	d.waiting.Go(func() {
-		err := e.joinFetch(ctx, f, c, draft, err)
+		err := cmp.Or(e.joinFetch(ctx, f, c, draft, err), searchErr)
+		if err == nil && searched != nil {
+			err = e.awaitFeedPast(ctx, searched)
+		}
 		awaitAll(ctx, others)
 		for _, rd := range all {
-			r.finishFetch(rd.inner, cost, err)
+			r.finishFetch(rd, cost, err)
 		}
 	})
 }
@@ -222,11 +233,11 @@ func (e *Engine) joinFetch(ctx context.Context, f *nest.Fetch, c *cut, draft *ne
 
 // finishFetch lets the entry apply the jobs that have waited. After an error the result is read
 // whole, which also decides what the error means for it.
-func (r *reads) finishFetch(d *dependent, cost time.Duration, err error) {
-	en := d.en
+func (r *reads) finishFetch(rd *reading, cost time.Duration, err error) {
+	en := rd.en
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	f := &d.fetch
+	f := &rd.inner.fetch
 	f.duty.record(r.e.now(), cost)
 	if !r.endPartialLocked(en) {
 		return
@@ -241,9 +252,12 @@ func (r *reads) finishFetch(d *dependent, cost time.Duration, err error) {
 	for i := range en.jobs[:f.routed] {
 		en.weight -= en.jobs[i].weight()
 		en.jobs[i].noteRouted()
+		en.jobs[i].noteSearched(rd.searched)
 		en.weight += en.jobs[i].weight()
 	}
-	en.mergeJobsLocked()
+	if rd.answers == nil { // Each answer leads to a state of the database by itself.
+		en.mergeJobsLocked()
+	}
 	en.read.resume()
 	r.e.pending.Add(int64(len(en.jobs)))
 	r.e.workers.scheduleLocked(en)

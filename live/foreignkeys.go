@@ -130,16 +130,24 @@ func (r *resolved) recordForeignKeys(shared map[row.Name][]sqlinfo.ForeignKey, u
 }
 
 // reliesOnForeignKeys reports whether a plan may be wrong once a foreign key is added or dropped.
-// An include can presume that a new row has no children, and a foreign key decides how a column
-// that ignores case or padding is joined.
+// An include or a proof can presume that a new row has no children, and a foreign key decides how a
+// column that ignores case or padding is joined.
 func (p *plan) reliesOnForeignKeys() bool {
 	if slices.ContainsFunc(p.q.AllNested(), func(n *query.Nested) bool { return plans.Of(n).Owned }) {
+		return true
+	}
+	if p.proved != nil && slices.ContainsFunc(p.proved.Includes.AllNested(), presumesNoReferences) {
 		return true
 	}
 	if p.catalog == nil || len(p.catalog.foreignKeys) == 0 {
 		return false
 	}
 	return hasLooseColumn(p.q.Table) || slices.ContainsFunc(slices.Collect(maps.Values(p.catalog.tables)), hasLooseColumn)
+}
+
+func presumesNoReferences(n *query.Nested) bool {
+	proof := plans.Of(n).Proof
+	return proof != nil && proof.Grant != nil && proof.Grant.Referenced
 }
 
 // hasLooseColumn reports whether a table, which may be nil, takes different texts for equal.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/choice"
 	"github.com/tidewire/tidewire/live/internal/nest"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -26,12 +27,14 @@ func (j *job) coveredBy(fence feed.Fence) bool { return j.tx != nil && fence.Inc
 // hit is what one change means for an entry.
 type hit struct {
 	kind     hitKind
-	unmoved  bool         // the change cannot bring the row into the window
-	inserted bool         // the change is an insert
-	img      *image       // for hitGone, the key with the new row, which is nil after a delete
-	includes *nest.Update // of hitIncludes
-	refill   *refill      // of hitRefill and hitCut
-	tied     *tiedValues  // of hitTied
+	unmoved  bool // the change cannot bring the row into the window
+	inserted bool // the change is an insert
+	search   searchVerdict
+	img      *image         // for hitGone, the key with the new row, which is nil after a delete
+	includes *nest.Update   // of hitIncludes
+	refill   *refill        // of hitRefill and hitCut
+	tied     *tiedValues    // of hitTied
+	answer   *choice.Answer // of hitCounted
 }
 
 func (h hit) mayAdd() bool { return h.kind == hitPut || h.kind == hitPartial }
@@ -54,6 +57,7 @@ const (
 	hitCut                     // rows behind the refill's after may have entered, which no job has
 	hitUnrouted                // the chooser has yet to pass on rows of this commit or earlier ones
 	hitRouted                  // it has passed them on
+	hitCounted                 // the counter of some totals has an answer, or will have; all hits of its job are such
 )
 
 // touches appends what a transaction does to the rows of a window, once for each key. missing
@@ -89,8 +93,12 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 		if h.unmoved && w.get(h.img.key) == nil && at(h.img.key) < 0 {
 			return
 		}
+		if h.search == searchFails {
+			set(h.img.key, nil)
+			return
+		}
 		switch h.kind {
-		case hitIncludes, hitNone, hitAdded, hitRemoved, hitRelated, hitTied, hitCut, hitUnrouted, hitRouted:
+		case hitIncludes, hitNone, hitAdded, hitRemoved, hitRelated, hitTied, hitCut, hitUnrouted, hitRouted, hitCounted:
 			return
 		case hitRefill:
 			en.extend(w, h.refill)

@@ -26,7 +26,7 @@ type proofBounder interface{ MaxProofRows() int }
 
 // provedFormOf returns nil if the results of a plan are always read as declared.
 func provedFormOf(p *plan) *plans.Proved[query.Query] {
-	if p.kind != dependentPlan || p.sharing != nil || p.t.policy != nil || p.t.verdictOnly {
+	if !p.kind.hasInnerRows() || p.sharing != nil || p.t.policy != nil {
 		return nil
 	}
 	return plans.Of(p.q).Prove()
@@ -71,8 +71,27 @@ func (rd *reading) fallBackLocked(err error) error {
 // chooses reports whether the rule of the reading's own rows has proofs.
 func (rd *reading) chooses() bool { return rd.proved != nil && rd.proved.Choice != nil }
 
-// hasProofs reports whether what the reading will show is decided by proofs.
+// counts reports whether those rows are the source of totals.
+func (rd *reading) counts() bool { return rd.proved != nil && rd.proved.Counts }
+
+// ownBound returns the bound whose watches have the actor's own rows, for a reading that chooses.
+func (rd *reading) ownBound() *query.Bound {
+	own := rd.proved.Choice.Own
+	if !rd.counts() {
+		return rd.boundFor(own)
+	}
+	bound, _ := own.Bind(rd.bound.Input) // The totals have the same conditions, and have accepted it.
+	if rd.guarded {
+		return bound.Guarded()
+	}
+	return bound
+}
+
+// hasProofs reports whether the result will hold proofs of what it shows.
 func (rd *reading) hasProofs() bool {
+	if rd.counts() {
+		return false
+	}
 	if rd.gate != nil {
 		return plans.Of(rd.plan.sharing.split.Shared).HasProofs
 	}

@@ -25,21 +25,24 @@ type reading struct {
 	bound *query.Bound
 	res   *result
 
-	evaluation *evaluation     // nil if the table is read
-	inner      *dependent      // nil unless the result has inner rows
-	viewer     *viewer         // nil unless the strategy is gated
-	tracker    *depend.Tracker // nil unless it reads inner rows
-	gate       *gate.Gate      // nil unless a viewer reads its gate alone
-	wanted     []*nest.Group   // nil unless it is a fetch
-	refill     *refill         // nil unless it is one
-	mayBorrow  bool            // it need not read the includes and inner rows that memory has
-	includes   *nest.Request   // once they are being read
-	draft      *nest.Draft     // that has read them
-	detached   bool            // see [readState]
+	evaluation *evaluation      // nil if the table is read
+	inner      *dependent       // nil unless the result has inner rows
+	viewer     *viewer          // nil unless the strategy is gated
+	tracker    *depend.Tracker  // nil unless it reads inner rows
+	gate       *gate.Gate       // nil unless a viewer reads its gate alone
+	wanted     []*nest.Group    // nil unless it is a fetch
+	answers    []*choice.Answer // that a fetch waits for
+	searched   searchedRows     // that a fetch asks about
+	refill     *refill          // nil unless it is one
+	mayBorrow  bool             // it need not read the includes and inner rows that memory has
+	includes   *nest.Request    // once they are being read
+	draft      *nest.Draft      // that has read them
+	detached   bool             // see [readState]
 
 	proved *plans.Proved[query.Query] // nil unless the result is read in that form
 	checks gate.Checks                // of its gate, or of that form
 	list   *choice.List               // nil unless its own rule has proofs
+	totals *choice.Total              // in place of that list, for totals
 
 	want   int     // the most rows that the window takes
 	page   int     // rows to ask for at once

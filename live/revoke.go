@@ -23,6 +23,7 @@ type access struct {
 	closesGate bool
 	checks     []*query.Sets // of an open gate, or of a proved result
 	proofs     nest.Present
+	lostProofs bool // see [joined]
 }
 
 // accessLocked returns the present state of the entry's inner rows. The caller also holds the lock
@@ -31,7 +32,7 @@ func (d *dependent) accessLocked() *access {
 	if d.gate != nil {
 		return &access{closesGate: d.gate.Revoked(), checks: d.checks.Sets()}
 	}
-	a := &access{sets: d.tracker.Sets(), checks: d.checks.Sets()}
+	a := &access{sets: d.tracker.Sets(), checks: d.checks.Sets(), lostProofs: d.lostProofs}
 	if d.lease == nil {
 		return a
 	}
@@ -51,6 +52,13 @@ func (d *dependent) revokeSoonLocked() {
 	if d.timer == nil {
 		d.revokeInLocked(timing.RevokeAfter.Duration())
 	}
+}
+
+// revokeNow is [dependent.revokeInLocked] without a delay.
+func (d *dependent) revokeNow() {
+	d.en.mu.Lock()
+	defer d.en.mu.Unlock()
+	d.revokeInLocked(0)
 }
 
 // revokeInLocked has the worker remove what is revoked, unless a read arrives within the delay.
@@ -96,7 +104,7 @@ func (d *dependent) cancelRevocationLocked() {
 // read.
 func (d *dependent) allowed(w *window, now *access) (images []*image) {
 	if w.q.Definition.Derived() {
-		return w.allowedTotals(now.sets.RevokedSince(w.sets))
+		return w.allowedTotals(now.sets.RevokedSince(w.sets), now.lostProofs)
 	}
 	if w.tree != nil {
 		w.tree.Rules.Present = now.proofs
@@ -127,11 +135,12 @@ func (d *dependent) allowed(w *window, now *access) (images []*image) {
 	return images
 }
 
-// allowedTotals returns what is left of the rows of a derived result.
-func (w *window) allowedTotals(revocation *query.Revocation) (images []*image) {
+// allowedTotals returns what is left of the rows of a derived result. all means that each of them
+// may be computed from a revoked row.
+func (w *window) allowedTotals(revocation *query.Revocation, all bool) (images []*image) {
 	for _, s := range w.slots {
 		switch instead, revoked := revocation.Result(s.img.row); {
-		case !revoked:
+		case !revoked && !all:
 			images = append(images, s.img)
 		case instead != nil:
 			images = append(images, newImage(w.q, instead))

@@ -130,7 +130,9 @@ func riskOfJob(en *Entry, j job, touches []touch) risk {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	switch {
-	case expiresWhileHeld(en):
+	case expiresWhileHeld(en), j.mayUncount():
+	case j.hit.kind == hitCounted:
+		return risk{}
 	case j.tx != nil && !j.merged:
 		return riskOfCommitLocked(en, j, touches)
 	case en.late.missed != nil:
@@ -183,7 +185,7 @@ func evidenceLocked(en *Entry, j job) evidence {
 	known := evidence{table: en.plan.rules.q.Table, had: en.heldRow, sameInnerRows: routed, sameIncludes: routed}
 	for _, h := range append([]hit{j.hit}, j.more...) {
 		switch h.kind {
-		case hitPut, hitGone, hitPartial, hitAdded, hitRemoved, hitUnrouted:
+		case hitPut, hitGone, hitPartial, hitAdded, hitRemoved, hitUnrouted, hitCounted:
 		case hitIncludes, hitRelated:
 			known.sameIncludes = false
 		default:

@@ -72,7 +72,10 @@ func (c *rowCheck) Mark() rowcheck.Mark {
 		return (*checkMark)(en.Mark())
 	case shared != nil && !shared.isSettled(), !en.isSettled():
 		return (*checkMark)(en.Mark())
-	case !en.isUndecided():
+	case en.isUndecided():
+	case !en.showsRows():
+		return (*checkMark)(en.Mark()) // Its chooser may have yet to pass on a row that was granted.
+	default:
 		return nil
 	}
 	// The shared entry is left out: it may wait for the feed, and the read does not depend on it.
@@ -93,6 +96,12 @@ func (en *Entry) isUndecided() bool {
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
 	return en.undecided
+}
+
+func (en *Entry) showsRows() bool {
+	en.logMu.Lock()
+	defer en.logMu.Unlock()
+	return en.win != nil && en.win.shown() > 0
 }
 
 // setUndecidedLocked reports whether the state of a row check has changed, which its holders must

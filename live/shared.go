@@ -58,7 +58,7 @@ func (s *sharing) firstReadAt(now int64, ready chan struct{}) int64 {
 	return s.nextGates
 }
 
-func isClosed(c chan struct{}) bool {
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true

@@ -100,7 +100,7 @@ func kindOf(q *query.Query) planKind {
 	switch {
 	case q.Aggregation() != nil:
 		return aggregatedPlan
-	case len(q.InnerTables()) > 0, plans.Of(q).Clock != nil:
+	case len(q.InnerTables()) > 0, plans.Of(q).Clock != nil, plans.Of(q).Search != nil && !q.Evaluable():
 		return dependentPlan
 	case q.Class == query.Rerun:
 		return evaluatedPlan

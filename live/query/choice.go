@@ -39,7 +39,8 @@ func (p *proofPlan) choice(c *compiler, includes *Query) (_ *plans.Choice[Query]
 		grant.Anchor = slices.Contains(anchors, s)
 		grant.SameAnchors = s.parent == nil && every(anchors, s.determines)
 	}
-	return &plans.Choice[Query]{Own: p.own, Routing: &routing, Filter: p.own.selection(rows, common)}, nil
+	filter := p.own.selection(rows, common)
+	return &plans.Choice[Query]{Own: p.own, Routing: &routing, Filter: filter, Narrowed: p.own.route.Selective}, nil
 }
 
 func (p *proofPlan) parentOf(s *proofSource) *source {
@@ -133,9 +134,13 @@ func (p *proofPlan) probe(s *proofSource, common []*node) *Nested {
 	for i := range terms {
 		terms[i].sql = nil // The probe has no expression, and no input for the parameters of one.
 	}
+	order := list.order
+	if list.sortsByTerm(order) { // Each search ranks the rows in its own way.
+		order = totalOrder(list.Table, nil)
+	}
 	n.Query = &Query{
 		Definition: Definition{Name: list.Definition.Name}, Table: list.Table, Reads: list.Reads, sparse: true,
-		where: conjunction(append(tests, common...)), order: list.order, terms: terms, sources: list.sources,
+		where: conjunction(append(tests, common...)), order: order, terms: terms, sources: list.sources,
 	}
 	return n
 }

@@ -116,13 +116,13 @@ func (s *costSurvey) causeOf(q *Query, w *Watch, usual rulecost.Cause) rulecost.
 	switch {
 	case slices.ContainsFunc(q.watches, isSet):
 		return rulecost.NamedSet
-	case s.whole.Definition.Derived():
+	case s.whole.Definition.Derived() && s.whole.Aggregation() == nil:
 		return rulecost.Totals
 	case w.fansOut(q):
 		return rulecost.WideLink
 	case plans.Of(s.whole).Clock != nil || s.whole.Definition.Every > 0:
 		return rulecost.Clock
-	case len(s.whole.includeKeys) > 0 || s.whole.sortsByTerm(s.whole.order):
+	case len(s.whole.includeKeys) > 0:
 		return rulecost.DatabaseOnly
 	}
 	return usual

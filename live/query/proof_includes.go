@@ -137,12 +137,15 @@ func (s splitter) proveChecks(q *Query) (own []*Query, err error) {
 // prove implements [plans.Query.Prove].
 func (s splitter) prove() *plans.Proved[Query] {
 	whole := s.whole
-	if s.def.Derived() || whole.Definition.Every > 0 || len(whole.InnerTables()) == 0 || len(whole.ActorParams()) == 0 {
+	if whole.Definition.Every > 0 || len(whole.InnerTables()) == 0 || len(whole.ActorParams()) == 0 {
 		return nil
+	}
+	if s.def.Derived() {
+		return s.proveTotals()
 	}
 	s.lifted = s.privateChecks()
 	var chosen *proofPlan
-	if !whole.sortsByTerm(whole.order) {
+	if !whole.sortsByInclude() {
 		chosen = whole.planProofs()
 	}
 	if s.lifted == nil && chosen == nil {
@@ -162,6 +165,36 @@ func (s splitter) prove() *plans.Proved[Query] {
 		return nil
 	}
 	return proved
+}
+
+// proveTotals is [splitter.prove] for the rows that a query with group or values counts.
+func (s splitter) proveTotals() *plans.Proved[Query] {
+	a := s.whole.Aggregation()
+	if a == nil {
+		return nil
+	}
+	// The proofs are attached to a copy of their own, as those of a list are.
+	rows, includes := s.filter(s.clauses()...), s.filter(s.clauses()...)
+	if rows == nil || includes == nil {
+		return nil
+	}
+	for _, q := range []*Query{rows, includes} {
+		for _, column := range columnsWhere(q.Table, a.source.reads.Has) {
+			q.Reads = q.Reads.With(column)
+		}
+	}
+	totals := s.whole.sources[0].derived.owner
+	rows.groupBy = totals.groupBy // [Revocation.Result] needs these two.
+	rows.emptyTotals = totals.emptyTotals
+	p := rows.planProofs()
+	if p == nil {
+		return nil
+	}
+	choice, err := p.choice(&compiler{catalog: s.catalog}, includes)
+	if err != nil {
+		return nil
+	}
+	return &plans.Proved[Query]{Includes: includes, Choice: choice, Counts: true}
 }
 
 // privateChecks returns the checks that pay in a result which actors do not share. The parents of

@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/internal/exactkey"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -223,6 +224,45 @@ func (c *compiler) relevanceTerm(pos int) (int, error) {
 		q.relevance = c.addTerm(relevanceName, c.kind(row.Float), q.search.relevance...)
 	}
 	return q.relevance, nil
+}
+
+// planSearch returns [plans.Query.Search].
+func (q *Query) planSearch() *plans.Search {
+	if q.search == nil {
+		return nil
+	}
+	name := q.search.param
+	searches := func(n *node) bool { return n.search != nil && n.arg.param == name }
+	// A text that has words is not NULL, as it may be in $text IS NULL OR search(title, $text).
+	if !q.where.requires(func(n *node) bool { return searches(n) || n.op == opParamNull && n.arg.param == name }) {
+		return nil
+	}
+	misses := &Nested{Name: q.Definition.Name, Kind: "many", Parent: q.Table.Key, parent: q}
+	var tests []*node
+	var key row.Mask
+	for _, k := range q.Table.Key {
+		tests = append(tests, equalsParent(k, q.Table.Columns[k].Type, q.Table.Columns[k]))
+		key = key.With(k)
+	}
+	q.where.everyLeaf(func(n *node) bool {
+		if searches(n) {
+			fails := *n
+			fails.op = n.op.negated()
+			tests = append(tests, &fails)
+		}
+		return true
+	})
+	misses.Query = &Query{
+		Definition: Definition{Name: q.Definition.Name}, Table: q.Table, Reads: key, sparse: true,
+		where: conjunction(tests), order: totalOrder(q.Table, nil), terms: q.terms, sources: q.sources,
+	}
+	return &plans.Search{
+		HasWords: func(input string) bool {
+			in, err := Input{Text: input}.values()
+			return err == nil && !in.blankSearch(name)
+		},
+		Misses: func(input string, r row.Row) (any, error) { return misses.Bind(&Bound{Input: Input{Text: input}}, r) },
+	}
 }
 
 // ranks reports whether an order has the relevance among its keys.

@@ -49,7 +49,7 @@ var (
 			"or give access that expires an entity of its own",
 	}
 	Totals = Cause{
-		"totals and sql have no rows that lead to this table",
+		"the database computes the result, so no row of it leads to this table",
 		"filter the query by the column that the rule reads, as in where: project_id = $project",
 	}
 	NamedSet = Cause{

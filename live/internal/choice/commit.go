@@ -22,6 +22,7 @@ type loss uint8
 
 const (
 	nothingLost loss = iota
+	oldRowsLost
 	rowsLost
 	tableAltered
 )

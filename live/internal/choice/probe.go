@@ -33,18 +33,29 @@ func (round *Round) addProbe(t *proofTable, cause row.Row) {
 	if round.overflows() {
 		return
 	}
-	q := t.proof.Query
-	cause = held.Row(cause, q.Reads)
-	keyer := row.Table{Columns: q.Table.Columns, Key: t.Probe.Parent}
-	id := probeID{t, keyer.KeyOf(cause)}
+	cause = held.Row(cause, t.proof.Query.Reads)
+	id := t.probeOf(cause)
 	if round.probes[id] == nil {
 		round.probes[id] = &probe{}
 	}
-	p := round.probes[id]
-	if !slices.ContainsFunc(p.causes, func(known row.Row) bool { return slices.Equal(known, cause) }) {
-		p.causes = append(p.causes, cause)
+	if round.probes[id].addCause(cause) {
 		round.causes++
 	}
+}
+
+// probeOf names the probe for a changed row of the table.
+func (t *proofTable) probeOf(cause row.Row) probeID {
+	keyer := row.Table{Columns: t.proof.Query.Table.Columns, Key: t.Probe.Parent}
+	return probeID{t, keyer.KeyOf(cause)}
+}
+
+// addCause reports whether the row is new to the probe.
+func (p *probe) addCause(cause row.Row) bool {
+	if slices.ContainsFunc(p.causes, func(known row.Row) bool { return slices.Equal(known, cause) }) {
+		return false
+	}
+	p.causes = append(p.causes, cause)
+	return true
 }
 
 // HasProbes reports whether the round needs [Round.Load].

@@ -20,7 +20,7 @@ func (r *receiver) Outdate(*List, bool) { r.reads++ }
 func busyRouter() (r *Router, out *receiver, done <-chan struct{}) {
 	list := &List{}
 	out = &receiver{}
-	r = &Router{out: out, lists: map[*List]struct{}{list: {}}}
+	r = &Router{out: out, directory: directory{lists: map[*List]struct{}{list: {}}}}
 	r.collecting()
 	r.Begin()
 	return r, out, r.Await(list)

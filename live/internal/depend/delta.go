@@ -40,7 +40,7 @@ func (w *watcher) keepDelta(c change) (outdated bool) {
 	if old != nil {
 		now = Filled(w.Query, now, old)
 	}
-	if w.unchanged(old, now, c.Op) {
+	if Unchanged(w.Query, old, now, c.Op) {
 		return false
 	}
 	d := Delta{Key: c.key}

@@ -160,7 +160,7 @@ func (w *watcher) apply(c change) bool {
 	if w.Guarded && w.rows != nil && old != nil {
 		c.New = Filled(w.Query, c.New, old)
 	}
-	if w.unchanged(old, c.New, c.Op) {
+	if Unchanged(w.Query, old, c.New, c.Op) {
 		return false
 	}
 	if w.rows == nil {
@@ -197,17 +197,17 @@ func (w *watcher) ownRows() {
 	}
 }
 
-// unchanged reports whether a change is known to leave the columns that the watcher reads as they
-// are. An update omits a large value only if it is unchanged, but a generated one in any case.
-func (w *watcher) unchanged(old, now row.Row, op feed.Op) bool {
+// Unchanged reports whether a change is known to leave the columns that a query reads as they are.
+// An update omits a large value only if it is unchanged, but a generated one in any case.
+func Unchanged(q *query.Query, old, now row.Row, op feed.Op) bool {
 	if old == nil || now == nil {
 		return false
 	}
 	for i, v := range now {
 		switch {
-		case !w.Query.Reads.Has(i):
+		case !q.Reads.Has(i):
 		case v.Kind() == row.Absent:
-			if op != feed.Update || w.Query.Table.Columns[i].Computed {
+			if op != feed.Update || q.Table.Columns[i].Computed {
 				return false
 			}
 		case v != old[i]:

@@ -107,6 +107,14 @@ func (s *Store) Covers(t *row.Table, columns row.Mask) bool {
 	return sent || x.state == complete && !slices.ContainsFunc(kept, lacks)
 }
 
+// Loads reports whether the load of a table's index is queued or running.
+func (s *Store) Loads(t *row.Table) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	x := s.findLocked(t)
+	return x != nil && x.settled != nil
+}
+
 func nonKeyColumns(t *row.Table, mask row.Mask) (columns []int) {
 	for i := range t.Columns {
 		if mask.Has(i) && !slices.Contains(t.Key, i) {

@@ -87,6 +87,8 @@ type Query[Q any] struct {
 	ByKeys func(rows []row.Row, columns row.Mask) (sql string, args []any)
 	// Screening is nil unless a stored value can make the query's where fail.
 	Screening *Screening
+	// Search is nil unless each row of a result matches the query's search.
+	Search *Search
 	// Negated means that the query is a watch or a proof in which a new row may take access away.
 	Negated bool
 	// Sources returns the stored tables that the query's own statement reads.
@@ -124,6 +126,15 @@ type Screening struct {
 	Candidates func(bound any, limit, offset int, after row.Row) (sql string, args []any)
 	// Among is the whole read for the rows with some keys. It evaluates nothing for other rows.
 	Among func(bound any, keys []row.Row) (sql string, args []any)
+}
+
+// Search tells which changed rows cannot be in a result, because they lack the words of its search.
+type Search struct {
+	// HasWords reports whether the search of an input can fail.
+	HasWords func(input string) bool
+	// Misses returns a *query.Bound that selects the key of a row if its stored version does not
+	// match the search of an input.
+	Misses func(input string, r row.Row) (any, error)
 }
 
 // FilteredDenyList is a set whose rows deny access, with an entity that hides some of them although

@@ -51,6 +51,9 @@ type Proved[Q any] struct {
 	Checks []*Q
 	// Choice is nil unless the rule of the query's own rows has proofs.
 	Choice *Choice[Q]
+	// Counts means that the query has totals. Includes and Choice are then about the rows that it
+	// counts, and not about its result.
+	Counts bool
 }
 
 // Choice describes a list whose rows the rule chooses, such as the newest messages of all channels
@@ -63,6 +66,8 @@ type Choice[Q any] struct {
 	Routing *Q
 	// Filter has the conditions that the rows of all lists meet. It has no parameters.
 	Filter *Q
+	// Narrowed means that the actor or the input narrows the rows by their own columns.
+	Narrowed bool
 }
 
 // Evidence has the rows of the proofs of one row, by [Proof.Source].
