@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/tidewire/tidewire/internal/load"
 )
 
 var (
@@ -23,13 +21,19 @@ var (
 // one before the next, and close enough for idle time to add little.
 const singleRate = 40
 
-const chatColumns = "server | action | " + sampleColumns + " | KB a user | live heap MB | delivery p50 / p99 ms | opening p50 / p99 ms"
+var chatApplication = application{input: chatInput, zeroTables: zeroChatTables, zeroRows: tableRows.chatRows}
+
+func chatInput(v view) string {
+	if v.input == noInput {
+		return "{}"
+	}
+	return fmt.Sprintf(`{"p":%d}`, v.input)
+}
 
 // chatTrial is a trial whose clients have the screen of the team chat.
 type chatTrial struct {
-	*trial
-	screens *screens
-	driver  *chatDriver
+	*screenTrial
+	driver *chatDriver
 }
 
 // chat measures opening the screens, each kind of action on its own, and the mix.
@@ -105,24 +109,19 @@ func eachChat(ctx context.Context, title string, size chatSize, clients int, que
 		return err
 	}
 	defer db.stop()
-	printHeading(fmt.Sprintf("%s: %d clients with %s", title, clients, strings.Join(queries, ", ")), chatColumns)
+	printHeading(fmt.Sprintf("%s: %d clients with %s", title, clients, strings.Join(queries, ", ")), screenColumns)
 	defer fmt.Println()
 	s = withChatRules(s)
 	return eachTrial(ctx, db, s, func(t *trial) error {
-		c := &chatTrial{trial: t, screens: &screens{server: t.server}}
+		c := &chatTrial{screenTrial: &screenTrial{trial: t, screens: &screens{server: t.server, app: chatApplication}}}
 		defer c.screens.close()
 		c.driver, err = newChatDriver(ctx, db, size, c.screens, clients)
 		if err != nil {
 			return err
 		}
-		_, empty := treeUsage(t.server.pid)
-		fmt.Printf("| %s | no clients |%s %d | – | %s | – | – |\n", t.name, strings.Repeat(" – |", 6), empty/1e6, c.heapCell())
-		opening, err := t.measure(ctx, "screen", func() (int, error) { return clients, c.screens.open(ctx, clients, queries, c.driver.firstInput) })
+		c.perform = c.driver.act
+		err := c.measureOpening(ctx, func() error { return c.screens.open(ctx, clients, queries, c.driver.firstInput) })
 		if err != nil {
-			return err
-		}
-		c.printRow("screen", opening)
-		if err := c.awaitSteadyMemory(ctx); err != nil {
 			return err
 		}
 		if err := run(c); err != nil {
@@ -130,78 +129,6 @@ func eachChat(ctx context.Context, title string, size chatSize, clients int, que
 		}
 		return c.screens.verify(ctx, chatRowsOf(ctx, db))
 	})
-}
-
-// awaitSteadyMemory waits while the server returns the memory that opening the screens took, for at
-// most 40 seconds. That work would otherwise count as the cost of the first actions.
-func (c *chatTrial) awaitSteadyMemory(ctx context.Context) error {
-	for range 10 {
-		_, before := treeUsage(c.server.pid)
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(4 * time.Second):
-		}
-		if _, after := treeUsage(c.server.pid); after > before-before/50 {
-			break
-		}
-	}
-	return nil
-}
-
-// act performs actions at a rate, and waits for their effects. It returns their number, and the
-// time until the last post and result had arrived.
-func (c *chatTrial) act(ctx context.Context, action string, rate float64, length time.Duration) (int, time.Duration, error) {
-	c.screens.deliveries.Reset()
-	c.screens.openings.Reset()
-	start := time.Now()
-	n, err := pacedAt(rate, length, func() error { return c.driver.act(ctx, action) })
-	if err != nil {
-		return 0, 0, err
-	}
-	if err := c.screens.awaitAll(ctx); err != nil {
-		return 0, 0, err
-	}
-	elapsed := time.Since(start)
-	return n, elapsed, c.screens.awaitSilence(ctx)
-}
-
-// measureActions prints and returns the cost of [chatTrial.act].
-func (c *chatTrial) measureActions(ctx context.Context, action string, rate float64, length time.Duration) (sample, error) {
-	label := action
-	if action == "mix" {
-		label = fmt.Sprintf("mix %g", rate)
-	}
-	var elapsed time.Duration
-	s, err := c.measure(ctx, label, func() (n int, err error) {
-		n, elapsed, err = c.act(ctx, action, rate, length)
-		return n, err
-	})
-	if err != nil {
-		return s, fmt.Errorf("%s: %w", label, err)
-	}
-	s.elapsed = elapsed
-	c.printRow(label, s)
-	return s, nil
-}
-
-func (c *chatTrial) printRow(label string, s sample) {
-	fmt.Printf("| %s | %s | %s | %d | %s | %s | %s |\n", c.name, label, s, s.rss/1000/len(c.screens.all), c.heapCell(),
-		quantileCell(&c.screens.deliveries), quantileCell(&c.screens.openings))
-}
-
-func (c *chatTrial) heapCell() string {
-	if heap := c.server.liveHeap(); heap > 0 {
-		return figure(float64(heap) / 1e6)
-	}
-	return "–"
-}
-
-func quantileCell(h *load.Histogram) string {
-	if h.Count() == 0 {
-		return "–"
-	}
-	return figure(ms(h.Quantile(0.5))) + " / " + figure(ms(h.Quantile(0.99)))
 }
 
 func isFlagSet(name string) (set bool) {

@@ -43,7 +43,7 @@ type chatDriver struct {
 	db      store
 	screens *screens
 	random  *rand.Rand
-	deck    []string
+	deck    deck
 
 	users       []chatUser    // those who have a screen
 	channels    []chatChannel // by id
@@ -79,6 +79,9 @@ func newChatDriver(ctx context.Context, db store, size chatSize, s *screens, cli
 		nextPerson:  size.people(),
 		nextChannel: size.channels(),
 		inCompany:   size.company > 0,
+	}
+	for _, a := range chatActions {
+		d.deck.add(a.name, a.percent)
 	}
 	for id := d.nextMessage - recentMessages*len(d.channels); id < d.nextMessage; id++ {
 		c := &d.channels[id%len(d.channels)]
@@ -135,41 +138,18 @@ func (d *chatDriver) act(ctx context.Context, name string) error {
 		d.hiring++
 	}
 	if name == "mix" {
-		name = d.drawAction()
+		name = d.deck.draw(d.random)
 	}
 	i := slices.IndexFunc(chatActions, func(a chatAction) bool { return a.name == name })
 	if i < 0 {
 		return fmt.Errorf("no action is named %q", name)
 	}
 	action := chatActions[i]
-	user := d.random.IntN(len(d.users))
-	// An overloaded server may leave all users waiting for a channel. The rate then falls.
-	err := d.screens.until(ctx, "a user who can "+name, func() bool {
-		for range d.users {
-			if action.possible == nil || action.possible(d, user) {
-				return true
-			}
-			user = (user + 1) % len(d.users)
-		}
-		return false
-	})
+	user, err := d.screens.findUser(ctx, d.random, name, func(user int) bool { return action.possible == nil || action.possible(d, user) })
 	if err != nil {
 		return err
 	}
 	return action.do(d, ctx, user)
-}
-
-// drawAction deals from a shuffled deck of 100, so that even a short run has the shares of the mix.
-func (d *chatDriver) drawAction() string {
-	if len(d.deck) == 0 {
-		for _, a := range chatActions {
-			d.deck = append(d.deck, slices.Repeat([]string{a.name}, a.percent)...)
-		}
-		d.random.Shuffle(len(d.deck), func(i, j int) { d.deck[i], d.deck[j] = d.deck[j], d.deck[i] })
-	}
-	name := d.deck[0]
-	d.deck = d.deck[1:]
-	return name
 }
 
 func (d *chatDriver) pick(ids []int) int { return ids[d.random.IntN(len(ids))] }
@@ -180,7 +160,10 @@ func (d *chatDriver) newMessage(user int) (id int, insert statement) {
 	d.nextMessage++
 	c := &d.channels[p.channel]
 	c.recent = append(c.recent[1:], p.id)
-	d.screens.expect(p, c.people)
+	// Those who have joined the channel get it in their sidebar, and among their messages.
+	d.screens.expect(p, c.people, func(_ int, v view) bool {
+		return v.query == "sidebar" || v.query == "messages" && v.input == p.channel
+	})
 	body := (p.mark() + strings.Repeat(" and so on", messageBytes/10))[:messageBytes]
 	return p.id, sqlOf(`INSERT INTO message VALUES ($1, $2, $3, $4)`, p.id, p.channel, user, body)
 }
@@ -231,7 +214,7 @@ func (d *chatDriver) open(_ context.Context, user int) error {
 	} else {
 		u.open = d.pick(slices.DeleteFunc(slices.Clone(u.joined[1:]), func(c int) bool { return c == u.open }))
 	}
-	return d.screens.all[user].replace("messages", u.open)
+	return d.screens.all[user].replace(u.open, "messages")
 }
 
 func (d *chatDriver) visit(ctx context.Context, user int) error {

@@ -81,36 +81,11 @@ func eachCompany(ctx context.Context, clients int, queries []string, s setup, ru
 // each. No frame says when the server has finished one, so it waits until the server is idle.
 func (c *chatTrial) measureUnseenChanges(ctx context.Context) error {
 	for _, action := range []string{"idle", "channel", "hire"} {
-		c.screens.deliveries.Reset()
-		c.screens.openings.Reset()
-		if err := c.awaitIdleServer(ctx); err != nil {
+		if err := c.measureSingly(ctx, action, action, c.awaitIdleServer); err != nil {
 			return err
 		}
-		s, err := c.measure(ctx, action, func() (n int, err error) {
-			for start := time.Now(); err == nil && time.Since(start) < 3*time.Second; n++ {
-				err = cmp.Or(c.driver.act(ctx, action), c.awaitIdleServer(ctx))
-			}
-			return n, err
-		})
-		if err != nil {
-			return fmt.Errorf("%s: %w", action, err)
-		}
-		c.printRow(action, s)
 	}
 	return nil
-}
-
-// awaitIdleServer waits until the server and the database each use less than a tenth of a core.
-func (c *chatTrial) awaitIdleServer(ctx context.Context) error {
-	const period = 150 * time.Millisecond // longer than a server waits before it reads again
-	return c.screens.until(ctx, "an idle server", func() bool {
-		database := c.db.(*postgresStore)
-		server, _ := treeUsage(c.server.pid)
-		reads := database.cpu()
-		time.Sleep(period)
-		later, _ := treeUsage(c.server.pid)
-		return later-server < period/10 && database.cpu()-reads < period/10
-	})
 }
 
 // addChannel adds a public channel that nobody has joined.

@@ -42,6 +42,11 @@
 //	companyzero  those changes beside Zero
 //	overload     a minute of the chat at twice the rate that the server sustains
 //	kept         the chat with the closed channels that the option instant keeps
+//
+// A wiki has nine queries and a document on each client, and a tree of -pages that inherit their
+// shares. Its scenarios check the clients' rows too.
+//
+//	wiki      opening -clients screens and each of -parts, under each form of -rules
 package main
 
 import (
@@ -72,7 +77,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,policy", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,policy", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -143,6 +148,7 @@ func run(ctx context.Context) error {
 		{"companyzero", companyBesideZero},
 		{"overload", chatOverload},
 		{"kept", chatWithKeptResults},
+		{"wiki", wiki},
 		{"policy", evaluatedPolicy},
 	} {
 		if slices.Contains(strings.Split(*only, ","), s.name) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -30,14 +31,23 @@ type view struct {
 	input     int
 }
 
+// application is what the protocols must know about the queries of a screen.
+type application struct {
+	// input returns a view's input for Tidewire, as JSON.
+	input      func(v view) string
+	zeroTables zeroSchema
+	// zeroRows computes a view from the rows that Zero has synced.
+	zeroRows func(synced tableRows, v view, user int) []record
+}
+
 // screenProtocol is one connection's side of a server's protocol, with several subscriptions. It is
 // not safe for concurrent use.
 type screenProtocol interface {
 	// connect returns where the client connects, and the frames to send at once. These, or a
 	// later reply, open its first views.
 	connect(addr string, views []view) (url string, subprotocols, say []string)
-	// replace returns the frames that end one view and open another.
-	replace(old, next view) []string
+	// change returns the frames that end some views and open others.
+	change(ended, opened []view) []string
 	// receive keeps a frame, and decodes only as much of it as a measurement needs.
 	receive(frame []byte) (update, error)
 	// rows replays the frames so far, and returns the rows of each view.
@@ -54,7 +64,8 @@ type update struct {
 	replyAfter time.Duration
 }
 
-// post is a message that was written during the run. Its body begins with its mark.
+// post is a message that was written during the run. Its body begins with its mark. In the wiki it
+// is any new text, and its channel is the title or the list that it belongs to.
 type post struct{ channel, id int }
 
 const postMarker = "~p~"
@@ -72,10 +83,11 @@ func postsIn(text []byte) (posts []post) {
 	return posts
 }
 
-// screens is a set of clients of the chat, each with several subscriptions. Like those of an
-// [audience], they store their frames, and decode the rows after the measurement.
+// screens is a set of clients, each with several subscriptions. Like those of an [audience], they
+// store their frames, and decode the rows after the measurement.
 type screens struct {
 	server  *syncServer
+	app     application
 	all     []*screen // by user
 	readers sync.WaitGroup
 
@@ -105,7 +117,7 @@ type screen struct {
 // delivery is a post that a view has to show.
 type delivery struct {
 	post
-	view    string
+	view    view
 	written time.Time
 }
 
@@ -116,7 +128,7 @@ func (s *screens) open(ctx context.Context, clients int, queries []string, input
 		if err != nil {
 			return err
 		}
-		c := &screen{set: s, protocol: s.server.newScreen(user), asked: map[string]time.Time{}}
+		c := &screen{set: s, protocol: s.server.newScreen(s.app, user), asked: map[string]time.Time{}}
 		for _, query := range queries {
 			c.views = append(c.views, c.newViewLocked(query, inputOf(user, query)))
 		}
@@ -126,17 +138,32 @@ func (s *screens) open(ctx context.Context, clients int, queries []string, input
 			return err
 		}
 		s.all = append(s.all, c)
-		s.readers.Go(func() {
-			err := fmt.Errorf("user %d: %w", user, c.read())
-			if !s.closing.Load() {
-				s.firstErr.CompareAndSwap(nil, &err)
-			}
-		})
+		s.readers.Go(func() { s.fail(fmt.Errorf("user %d: %w", user, c.read())) })
 		if err := c.sendAll(say); err != nil {
 			return err
 		}
 	}
 	return s.awaitAll(ctx)
+}
+
+// openEach lets the first users open one view each, and waits for all results.
+func (s *screens) openEach(ctx context.Context, users int, open func(user int) error) error {
+	for user := range users {
+		if err := s.until(ctx, "room for another view", func() bool { return s.opening.Load() < openingAtOnce }); err != nil {
+			return err
+		}
+		if err := open(user); err != nil {
+			return err
+		}
+	}
+	return s.awaitAll(ctx)
+}
+
+// fail makes all waits return a client's error, unless the screens are being closed.
+func (s *screens) fail(err error) {
+	if !s.closing.Load() {
+		s.firstErr.CompareAndSwap(nil, &err)
+	}
 }
 
 func (s *screens) close() {
@@ -171,28 +198,49 @@ func (s *screens) awaitSilence(ctx context.Context) error {
 	return s.until(ctx, "the last frame", func() bool { return time.Since(time.UnixMicro(s.lastFrame.Load())) > 200*time.Millisecond })
 }
 
-// expect notes a post that is about to be written. The people who have joined its channel get it in
-// their sidebar, and among their messages if the channel is open.
-func (s *screens) expect(p post, people []int) {
+// findUser returns a random user who can do an action. An overloaded server may leave all users
+// waiting for a result. The rate of actions then falls.
+func (s *screens) findUser(ctx context.Context, random *rand.Rand, action string, can func(user int) bool) (int, error) {
+	user := random.IntN(len(s.all))
+	err := s.until(ctx, "a user who can "+action, func() bool {
+		for range s.all {
+			if can(user) {
+				return true
+			}
+			user = (user + 1) % len(s.all)
+		}
+		return false
+	})
+	return user, err
+}
+
+// expect notes a post that is about to be written, for those views of some people that will show
+// it.
+func (s *screens) expect(p post, people []int, shows func(user int, v view) bool) {
 	now := time.Now()
 	for _, user := range people {
 		if user < len(s.all) {
-			s.all[user].expect(p, now)
+			s.all[user].expect(p, now, func(v view) bool { return shows(user, v) })
 		}
 	}
 }
 
-func (c *screen) expect(p post, now time.Time) {
+func (c *screen) expect(p post, now time.Time, shows func(view) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, v := range c.views {
-		_, opening := c.asked[v.id]
-		shows := v.query == "sidebar" || v.query == "messages" && v.input == p.channel
-		if shows && !opening {
-			c.deliveries = append(c.deliveries, delivery{p, v.id, now})
+		if _, opening := c.asked[v.id]; !opening && shows(v) {
+			c.deliveries = append(c.deliveries, delivery{p, v, now})
 			c.set.awaited.Add(1)
 		}
 	}
+}
+
+// abandon stops waiting for some deliveries. They count with the time that they have taken.
+func (c *screen) abandon(abandoned func(delivery) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.endDeliveriesLocked(time.Now(), abandoned)
 }
 
 func (c *screen) newViewLocked(query string, input int) view {
@@ -209,19 +257,51 @@ func (c *screen) isOpening() bool {
 	return len(c.asked) > 0
 }
 
-// replace gives a query another input, if the screen has that query. No view may be opening.
-func (c *screen) replace(query string, input int) error {
-	var say []string
+// replace gives another input to those of the queries that the screen has. None may be opening.
+func (c *screen) replace(input int, queries ...string) error {
+	var ended, opened []view
 	c.mu.Lock()
-	if i := slices.IndexFunc(c.views, func(v view) bool { return v.query == query }); i >= 0 {
-		old := c.views[i]
-		c.views[i] = c.newViewLocked(query, input)
-		// Deliveries that the user no longer waits for count with the time that they have taken.
-		c.endDeliveriesLocked(time.Now(), func(d delivery) bool { return d.view == old.id })
-		say = c.protocol.replace(old, c.views[i])
+	for i, old := range c.views {
+		if slices.Contains(queries, old.query) {
+			c.views[i] = c.newViewLocked(old.query, input)
+			ended = append(ended, old)
+			opened = append(opened, c.views[i])
+		}
 	}
+	// Deliveries that the user no longer waits for count with the time that they have taken.
+	c.endDeliveriesLocked(time.Now(), func(d delivery) bool { return slices.Contains(ended, d.view) })
+	say := c.protocol.change(ended, opened)
 	c.mu.Unlock()
 	return c.sendAll(say)
+}
+
+// push opens a further view.
+func (c *screen) push(query string, input int) error {
+	c.mu.Lock()
+	v := c.newViewLocked(query, input)
+	c.views = append(c.views, v)
+	say := c.protocol.change(nil, []view{v})
+	c.mu.Unlock()
+	return c.sendAll(say)
+}
+
+// pop ends the view of the last push. It must be current.
+func (c *screen) pop() error {
+	c.mu.Lock()
+	last := len(c.views) - 1
+	say := c.protocol.change(c.views[last:], nil)
+	c.views = c.views[:last]
+	c.mu.Unlock()
+	return c.sendAll(say)
+}
+
+// markOpenedLocked notes that a view has got a whole result.
+func (c *screen) markOpenedLocked(id string, now time.Time) {
+	if asked, ok := c.asked[id]; ok {
+		delete(c.asked, id)
+		c.set.openings.Add(now.Sub(asked))
+		c.set.opening.Add(-1)
+	}
 }
 
 func (c *screen) endDeliveriesLocked(now time.Time, ended func(delivery) bool) {
@@ -266,11 +346,7 @@ func (c *screen) receive(frame []byte, now time.Time) (update, error) {
 		return u, err
 	}
 	for _, id := range u.opened {
-		if asked, ok := c.asked[id]; ok {
-			delete(c.asked, id)
-			c.set.openings.Add(now.Sub(asked))
-			c.set.opening.Add(-1)
-		}
+		c.markOpenedLocked(id, now)
 	}
 	if len(c.deliveries) == 0 {
 		return u, nil
@@ -278,7 +354,7 @@ func (c *screen) receive(frame []byte, now time.Time) (update, error) {
 	// A view that has a post is also past the earlier ones of that channel.
 	for _, p := range postsIn(u.text) {
 		c.endDeliveriesLocked(now, func(d delivery) bool {
-			return d.channel == p.channel && d.id <= p.id && (u.view == "" || u.view == d.view)
+			return d.channel == p.channel && d.id <= p.id && (u.view == "" || u.view == d.view.id)
 		})
 	}
 	return u, nil

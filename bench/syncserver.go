@@ -29,7 +29,7 @@ type protocol interface {
 	// result replays all frames that a client has received, and returns its rows.
 	result(s subscription, frames [][]byte) ([]record, error)
 	// newScreen returns the state of a user's connection with several subscriptions.
-	newScreen(user int) screenProtocol
+	newScreen(app application, user int) screenProtocol
 }
 
 // await waits for status 200, or else stops the server.

@@ -13,14 +13,15 @@ import (
 
 // tidewireScreen subscribes as the TypeScript client does, with shapes and edits.
 type tidewireScreen struct {
+	app      application
 	user     int
 	requests map[string]string   // the subscribe frame of each view
 	viewOf   map[string]string   // by qid
 	frames   map[string][][]byte // of each view, since its last snapshot
 }
 
-func (tidewireProtocol) newScreen(user int) screenProtocol {
-	return &tidewireScreen{user: user, requests: map[string]string{}, viewOf: map[string]string{}, frames: map[string][][]byte{}}
+func (tidewireProtocol) newScreen(app application, user int) screenProtocol {
+	return &tidewireScreen{app: app, user: user, requests: map[string]string{}, viewOf: map[string]string{}, frames: map[string][][]byte{}}
 }
 
 func (t *tidewireScreen) connect(addr string, views []view) (url string, subprotocols, say []string) {
@@ -32,16 +33,18 @@ func (t *tidewireScreen) connect(addr string, views []view) (url string, subprot
 }
 
 func (t *tidewireScreen) subscribe(v view) string {
-	input := "{}"
-	if v.input != noInput {
-		input = fmt.Sprintf(`{"p":%d}`, v.input)
-	}
-	t.requests[v.id] = fmt.Sprintf(`{"type":"subscribe","sid":%q,"query":%q,"input":%s,"shape":true,"parts":true,"edits":true,"together":true}`, v.id, v.query, input)
+	t.requests[v.id] = fmt.Sprintf(`{"type":"subscribe","sid":%q,"query":%q,"input":%s,"shape":true,"parts":true,"edits":true,"together":true}`, v.id, v.query, t.app.input(v))
 	return t.requests[v.id]
 }
 
-func (t *tidewireScreen) replace(old, next view) []string {
-	return []string{fmt.Sprintf(`{"type":"unsubscribe","sid":%q}`, old.id), t.subscribe(next)}
+func (t *tidewireScreen) change(ended, opened []view) (say []string) {
+	for _, v := range ended {
+		say = append(say, fmt.Sprintf(`{"type":"unsubscribe","sid":%q}`, v.id))
+	}
+	for _, v := range opened {
+		say = append(say, t.subscribe(v))
+	}
+	return say
 }
 
 // firstString returns the value of the first string member of that name in a frame.

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -50,82 +48,6 @@ func zeroChatQuery(name string, input, user int) string {
 		person := zeroRelated("person", "person_id", "person", "id", "")
 		return `{"table":"member"` + where(zeroJoin("and", zeroEquals("workspace_id", input), inWorkspace)) + include(person) + "}"
 	}
-}
-
-// zeroScreen is a client of Zero with the chat's queries.
-type zeroScreen struct {
-	user   int
-	first  string // the frame that asks for the first views
-	frames [][]byte
-	poke   []byte // the chunks of the poke that has not ended
-}
-
-func (zeroProtocol) newScreen(user int) screenProtocol { return &zeroScreen{user: user} }
-
-func (z *zeroScreen) connect(addr string, views []view) (url string, subprotocols, say []string) {
-	var puts []string
-	for _, v := range views {
-		puts = append(puts, zeroPut(v.id, v.query, v.input, z.user))
-	}
-	url, subprotocols, say = zeroConnect(addr, zeroChatTables, puts...)
-	// Zero passes a new socket between its processes, so its client waits for "connected".
-	z.first = say[0]
-	return url, subprotocols, nil
-}
-
-func (z *zeroScreen) replace(old, next view) []string {
-	put := zeroPut(next.id, next.query, next.input, z.user)
-	return []string{fmt.Sprintf(`["changeDesiredQueries",{"desiredQueriesPatch":[{"op":"del","hash":%q},%s]}]`, old.id, put)}
-}
-
-func (z *zeroScreen) receive(frame []byte) (update, error) {
-	z.frames = append(z.frames, frame)
-	if chunk, ok := bytes.CutPrefix(frame, []byte{0}); ok {
-		z.poke = append(z.poke, chunk...)
-		return update{}, nil
-	}
-	if bytes.HasPrefix(frame, []byte(`["error"`)) || bytes.HasPrefix(frame, []byte(`["transformError"`)) {
-		return update{}, fmt.Errorf("the server sent %.300s", frame)
-	}
-	if bytes.HasPrefix(frame, []byte(`["connected"`)) {
-		return update{reply: z.first}, nil
-	}
-	if !bytes.HasPrefix(frame, []byte(`["pokeEnd"`)) {
-		return update{}, nil
-	}
-	u := update{text: z.poke}
-	z.poke = nil
-	if bytes.Contains(frame, []byte(`"cancel":true`)) {
-		return update{}, nil
-	}
-	if !bytes.Contains(u.text, []byte(`"gotQueriesPatch"`)) {
-		return u, nil
-	}
-	var parts []struct{ GotQueriesPatch []struct{ Op, Hash string } }
-	if err := json.Unmarshal(u.text, &parts); err != nil {
-		return update{}, err
-	}
-	for _, part := range parts {
-		for _, got := range part.GotQueriesPatch {
-			if got.Op == "put" {
-				u.opened = append(u.opened, got.Hash)
-			}
-		}
-	}
-	return u, nil
-}
-
-// rows joins the rows that Zero has synced, as its client does.
-func (z *zeroScreen) rows(views []view) ([][]record, error) {
-	synced, err := zeroChatTables.synced(z.frames)
-	if err != nil {
-		return nil, err
-	}
-	var all [][]record
-	for _, v := range views {
-		all = append(all, synced.chatRows(v, z.user))
-	}
-	return all, nil
 }
 
 // chatRows computes a query of [zeroChatQuery] from rows that include all that it shows.
