@@ -71,14 +71,16 @@ func (e *Engine) auditedEnough(began time.Time) bool {
 }
 
 // checkSilentMigrations has the tables described again whose plans rely on what the feed does not
-// report: foreign keys, and the views and functions of handwritten SQL.
+// report: foreign keys, indexes, and the views and functions of handwritten SQL.
 func (e *Engine) checkSilentMigrations() {
 	e.mu.Lock()
 	tables := slices.Collect(maps.Values(e.tables))
 	e.mu.Unlock()
 	for _, t := range tables {
 		t.mu.Lock()
-		isDue := slices.ContainsFunc(slices.Collect(maps.Values(t.plans)), func(p *plan) bool { return p.hasStatements() || p.reliesOnForeignKeys() })
+		isDue := slices.ContainsFunc(slices.Collect(maps.Values(t.plans)), func(p *plan) bool {
+			return p.hasStatements() || p.reliesOnForeignKeys() || p.reliesOnIndexes()
+		})
 		t.mu.Unlock()
 		if isDue {
 			e.checkTable(t)

@@ -72,6 +72,7 @@ type resolved struct {
 	tables      map[row.Name]*row.Table
 	analyses    map[string]analysis
 	foreignKeys map[row.Name][]sqlinfo.ForeignKey
+	indexes     map[row.Name][][]row.OrderKey
 }
 
 func (r *resolved) equal(o *resolved) bool {
@@ -80,6 +81,9 @@ func (r *resolved) equal(o *resolved) bool {
 		return false
 	}
 	if !slices.Equal(r.def.Columns, o.def.Columns) || !reflect.DeepEqual(plans.Of(&r.Catalog).Called, plans.Of(&o.Catalog).Called) {
+		return false
+	}
+	if !reflect.DeepEqual(r.indexes, o.indexes) {
 		return false
 	}
 	return maps.Equal(r.tables, o.tables) && reflect.DeepEqual(r.analyses, o.analyses) && reflect.DeepEqual(r.foreignKeys, o.foreignKeys)
@@ -105,6 +109,7 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 		}
 		r.foreignKeys = map[row.Name][]sqlinfo.ForeignKey{}
 		stopKeys := r.recordForeignKeys(keys, &unavailable)
+		stopIndexes := r.recordIndexes(ctx, d.db, &unavailable)
 		stop := r.recordAnalyses(&unavailable)
 		if err := d.secure(ctx, tp, def, r); err != nil {
 			return err
@@ -122,6 +127,7 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 		}
 		stop()
 		stopKeys()
+		stopIndexes()
 		r.Table = func(name row.Name) (*row.Table, error) {
 			if t, asked := r.tables[name]; asked {
 				return t, failures[name]

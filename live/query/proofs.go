@@ -148,11 +148,9 @@ func (p *proofPlan) kindOf(w *Watch, proof *proofSource) sourceKind {
 
 // namesActor reports whether each row of a watch has the actor's id. Other claims do not count,
 // because one such as $actor.org names a whole tenant.
-func (w *Watch) namesActor() bool {
-	return w.Query.where.requires(func(n *node) bool {
-		return n.op == opEq && n.arg.param == actorPrefix+"id"
-	})
-}
+func (w *Watch) namesActor() bool { return w.Query.where.requires(equalsActorID) }
+
+func equalsActorID(n *node) bool { return n.op == opEq && n.arg.param == actorPrefix+"id" }
 
 // refersToOwnRow reports whether each row of a watch has the key of a row that names the actor, as
 // a membership has that of the account.

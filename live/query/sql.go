@@ -103,6 +103,7 @@ func (b *Bound) Many(limit int) (m Many, ok bool) {
 }
 
 func (w *writer) read(r Read) {
+	w.limited = r.Limit > 0 && !r.Lock
 	w.readWhere(r, func() {
 		if r.Limit > 0 && w.q.isAboutIncluded() {
 			w.parentsOfRecord(w.q.where, r.Limit)
@@ -179,6 +180,7 @@ type writer struct {
 	lock    bool
 	guarded bool // see [Bound.Guarded]
 	single  bool // the condition is asked about one row
+	limited bool // the statement reads the first rows, and locks none
 
 	writeTime *time.Time // see [plans.Bound]
 	inverted  bool       // unreadable times have the opposite outcome: see [writer.timedLeaf]

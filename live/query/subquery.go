@@ -24,6 +24,8 @@ type subquery struct {
 	described []InnerRows    // what clients are told of it, or nil
 	// fromOutside means that an admission reads it for one outer row at a time.
 	fromOutside bool
+	// correlated means that a read of the first rows does so too: see [compiler.keepCorrelated].
+	correlated bool
 
 	// These are set for a scalar subquery: see [writer.timedLeaf].
 	readsInstants, denies bool
@@ -222,6 +224,9 @@ func (s *source) alias() string { return "_s" + strconv.Itoa(s.index) }
 func (w *writer) quantified(n *node) {
 	not := strings.Repeat("NOT ", bit(n.op == opNotExists))
 	switch link := n.sub.link; {
+	case n.sub.correlated && w.limited:
+		w.correlatedExists(n)
+		return
 	case w.looksUp(n):
 		sub, single := *n.sub, w.single
 		sub.where, w.single = conjunction([]*node{link, sub.where}), true
@@ -277,13 +282,7 @@ func (w *writer) subquery(sub *subquery) {
 		w.column(sub.result)
 	}
 	w.text(") FROM ")
-	for i, s := range sub.sources {
-		w.text(strings.Repeat(", ", bit(i > 0)))
-		w.table(s)
-		w.text(" AS ", s.alias())
-	}
-	w.text(" WHERE ")
-	w.node(sub.where)
+	w.subqueryRows(sub)
 	if sub.fromOutside && sub.link != nil {
 		w.amongRecords(sub.link)
 	}
@@ -297,4 +296,15 @@ func (w *writer) subquery(sub *subquery) {
 	}
 	w.text(")")
 	w.nested--
+}
+
+// subqueryRows writes the tables and the condition of a subquery.
+func (w *writer) subqueryRows(sub *subquery) {
+	for i, s := range sub.sources {
+		w.text(strings.Repeat(", ", bit(i > 0)))
+		w.table(s)
+		w.text(" AS ", s.alias())
+	}
+	w.text(" WHERE ")
+	w.node(sub.where)
 }

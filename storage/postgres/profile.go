@@ -18,7 +18,8 @@ const profileSQL = `SELECT c.oid, json_build_object('rows', size::int8, 'partiti
 	'commonest', (SELECT json_object_agg(attname, (size * coalesce(most_common_freqs[1], 0))::int8) FROM pg_stats WHERE schemaname = n.nspname AND tablename = c.relname),
 	'keys', (SELECT json_agg((SELECT json_agg(json_build_object(
 			'name', CASE WHEN indcollation[k] IN (attcollation, '"C"'::regcollation) THEN attname END,
-			'desc', indoption[k] & 1 > 0, 'nullsFirst', indoption[k] & 2 > 0, 'bytes', indcollation[k] = '"C"'::regcollation) ORDER BY k)
+			'desc', indoption[k] & 1 > 0, 'nullsFirst', indoption[k] & 2 > 0, 'bytes', indcollation[k] = '"C"'::regcollation,
+			'whole', indpred IS NULL AND pg_index_column_has_property(indexrelid, k + 1, 'orderable')) ORDER BY k)
 		FROM generate_series(0, indnkeyatts - 1) k LEFT JOIN pg_attribute ON attrelid = c.oid AND attnum = indkey[k]))
 		FROM pg_index WHERE indrelid = c.oid AND indisvalid))
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (SELECT greatest(c.reltuples, pg_stat_get_live_tuples(c.oid),
@@ -29,7 +30,8 @@ type storedProfile struct {
 	sqlinfo.Profile
 	Keys [][]struct {
 		row.OrderKey
-		Name string // empty for an expression, or for a collation that queries cannot use
+		Name  string // empty for an expression, or for a collation that queries cannot use
+		Whole bool   // the index is a B-tree of all rows
 	}
 }
 
@@ -52,6 +54,9 @@ func (d *Database) ProfileTable(ctx context.Context, t *row.Table) (*sqlinfo.Pro
 			index = append(index, key.OrderKey)
 		}
 		p.Indexes = append(p.Indexes, index)
+		if keys[0].Whole {
+			p.WholeIndexes = append(p.WholeIndexes, index)
+		}
 	}
 	return &p, nil
 }

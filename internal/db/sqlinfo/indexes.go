@@ -19,8 +19,10 @@ type Profile struct {
 	Commonest map[string]int
 	// Indexes have the keys of each index. Column is -1 for an expression, or for a collation that
 	// queries cannot use.
-	Indexes     [][]row.OrderKey
-	Partitioned bool
+	Indexes [][]row.OrderKey
+	// WholeIndexes are the B-trees among them that have all rows. Only PostgreSQL reports them.
+	WholeIndexes [][]row.OrderKey
+	Partitioned  bool
 	// FullIdentity is SQL after which changes carry their old rows. It is empty if they do already,
 	// or if it could break writes or change the key.
 	FullIdentity string

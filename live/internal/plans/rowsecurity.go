@@ -65,6 +65,8 @@ type Catalog struct {
 	Admission *AdmissionRequest
 	// ProofRows replaces [MaxProofRows], unless it is zero.
 	ProofRows int
+	// Indexes, if not nil, returns the keys of the indexes that have all rows of a table.
+	Indexes func(*row.Table) [][]row.OrderKey
 	// Schema is the engine's, or nil.
 	Schema *schemaversion.Cache
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.

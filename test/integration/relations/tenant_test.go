@@ -274,7 +274,7 @@ func TestRulesThatGrowWithTheTenantAreNamed(t *testing.T) {
 		check(t, e.DeclareEntity(live.Entity{Name: table, From: table, Visible: rule}))
 	}
 	want := map[string]rulecost.Cause{
-		"totals": rulecost.Totals, "nullable": rulecost.Unlinked, "clock": rulecost.Clock, "wide": rulecost.WideLink,
+		"nullable": rulecost.Unlinked, "clock": rulecost.Clock, "wide": rulecost.WideLink,
 	}
 	count := map[string]string{"n": "count(*)"}
 	for _, def := range append(tenantQueries(),
