@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/choice"
 	"github.com/tidewire/tidewire/live/internal/nest"
@@ -53,7 +52,7 @@ func (d *dependents) fileChosenLocked(ctx context.Context, en *Entry, rd *readin
 }
 
 func (d *dependents) startChooserLocked(ctx context.Context, e *Engine, p *plan) *chooser {
-	ctx, stop := context.WithCancel(lanes.With(ctx, lanes.Work{Access: p.t.verdictOnly}))
+	ctx, stop := context.WithCancel(ctx)
 	c := &chooser{e: e, plan: p, wake: make(chan struct{}, 1), stop: stop}
 	c.router = choice.NewRouter(p.proved, d.includes, d.router.OldRows, c)
 	d.choosers[p] = c

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/choice"
@@ -49,7 +50,7 @@ func (d *dependents) fileCountedLocked(ctx context.Context, rd *reading, kept []
 	}
 	c := d.counters[rd.plan]
 	if c == nil {
-		ctx, stop := context.WithCancel(ctx)
+		ctx, stop := context.WithCancel(lanes.Repeatable(ctx))
 		c = &counter{e: rd.en.e, plan: rd.plan, wake: make(chan struct{}, 1), stop: stop}
 		c.totals = choice.NewCounter(rd.proved, d.router.OldRows, c)
 		d.counters[rd.plan] = c
