@@ -116,7 +116,7 @@ func (s *snapshot) SelectEach(ctx context.Context, statements []sqltx.Statement)
 	pipe := pipelineOf(s.conn, s.d.pooled)
 	results, err := pipe.run(ctx, statements)
 	if err != nil { // the cause may be a statement that was prepared before a migration
-		pipe.stale = true
+		pipe.cache.dropAll()
 	}
 	return results, misfit(err)
 }

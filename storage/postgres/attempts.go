@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/bits"
 	"strconv"
@@ -187,10 +188,12 @@ func (d *Database) withConnection(ctx context.Context, use lanes.Use, unavailabl
 			return unavailable(err)
 		}
 		err = conn.use(ctx, f)
-		if err == nil || conn.attempt == nil {
-			return err
+		var setback *lanes.Setback
+		if errors.Is(err, errOutdated) {
+			setback = &lanes.Setback{Count: work.Setback.Count + 1}
+		} else if err != nil && conn.attempt != nil {
+			setback = conn.attempt.setback(work.Setback)
 		}
-		setback := conn.attempt.setback(work.Setback)
 		switch {
 		case setback == nil:
 			return err

@@ -125,7 +125,7 @@ func (tx *batchTx) Batch(ctx context.Context, statements []sqltx.Statement) ([]s
 	case state == "0A000", state == "26000", first && state != "" && !contention:
 		// Until the first batch has checked the schema, the error may come from a statement that
 		// was prepared before a migration.
-		tx.pipe.stale = true
+		tx.pipe.cache.dropAll()
 		return nil, sqltx.ErrUnbatched
 	case len(results) < len(opening):
 		return nil, err

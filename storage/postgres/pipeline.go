@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -12,23 +11,12 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// maxPrepared is the number of statements at which a connection's cache is emptied.
-const maxPrepared = 256
-
 // pipeline runs batches on one connection, and caches their prepared statements.
 type pipeline struct {
-	conn    *pgconn.PgConn
-	unnamed bool // named statements do not survive transaction pooling
-	names   map[preparedKey]string
-	last    int
-	stale   bool // empty the cache with the next batch
-}
-
-// preparedKey includes the table's description, because parameter types are fixed when a statement
-// is prepared.
-type preparedKey struct {
-	table *row.Table
-	sql   string
+	conn       *pgconn.PgConn
+	unnamed    bool // named statements do not survive transaction pooling
+	cache      statementCache
+	migrations uint64 // see [pipeline.followSchema]
 }
 
 // call is one statement of a round trip, with its encoded arguments.
@@ -42,7 +30,7 @@ func pipelineOf(conn *pgconn.PgConn, unnamed bool) *pipeline {
 	const key = "tidewire.pipeline"
 	p, ok := conn.CustomData()[key].(*pipeline)
 	if !ok {
-		p = &pipeline{conn: conn, unnamed: unnamed, names: map[preparedKey]string{}}
+		p = &pipeline{conn: conn, unnamed: unnamed}
 		conn.CustomData()[key] = p
 	}
 	return p
@@ -80,21 +68,32 @@ func (p *pipeline) run(ctx context.Context, statements []sqltx.Statement) (resul
 	return results, err
 }
 
+// followSchema empties the cache if a table has changed since the last call. migrations is the
+// present [registry.migrations].
+func (p *pipeline) followSchema(migrations uint64) {
+	if migrations != p.migrations {
+		p.migrations = migrations
+		p.cache.dropAll()
+	}
+}
+
 // exchange sends calls in one round trip, and passes their results to read up to the first error.
 func (p *pipeline) exchange(ctx context.Context, calls []call, read func(*pgconn.ResultReader) error) error {
 	pipe := p.conn.StartPipeline(ctx)
-	if p.stale || len(p.names) >= maxPrepared {
-		for _, name := range p.names {
-			pipe.SendDeallocate(name)
-		}
-		clear(p.names)
-		p.stale = false
+	p.cache.makeRoom()
+	for _, name := range p.cache.dropped {
+		pipe.SendDeallocate(name)
 	}
-	last := p.last
+	var added []preparedKey
 	for _, c := range calls {
-		p.send(pipe, c)
+		if isNew := p.send(pipe, c); isNew {
+			added = append(added, c.key)
+		}
 	}
 	err := pipe.Sync()
+	if err == nil {
+		p.cache.dropped = nil
+	}
 	for unread := len(calls); err == nil && unread > 0; {
 		var next any
 		next, err = pipe.GetResults()
@@ -103,23 +102,28 @@ func (p *pipeline) exchange(ctx context.Context, calls []call, read func(*pgconn
 			unread--
 		}
 	}
-	p.stale = err != nil && p.last != last // the server skips what follows an error, preparing too
+	if sqlState(err) == unknownStatement { // A function of the application has run DEALLOCATE.
+		p.cache.dropAll()
+	} else if err != nil { // The server skips what follows an error, preparing too.
+		for _, key := range added {
+			p.cache.drop(key)
+		}
+	}
 	return cmp.Or(err, pipe.Close())
 }
 
-func (p *pipeline) send(pipe *pgconn.Pipeline, c call) {
+// send queues a call, and reports whether that prepares its statement.
+func (p *pipeline) send(pipe *pgconn.Pipeline, c call) (isNew bool) {
 	if p.unnamed || c.unprepared {
 		pipe.SendQueryParams(c.key.sql, c.args, nil, nil, nil)
-		return
+		return false
 	}
-	name, prepared := p.names[c.key]
-	if !prepared {
-		p.last++
-		name = "tidewire_" + strconv.Itoa(p.last)
-		p.names[c.key] = name
-		pipe.SendPrepare(name, c.key.sql, nil)
+	s, isNew := p.cache.use(c.key)
+	if isNew {
+		pipe.SendPrepare(s.name, c.key.sql, nil)
 	}
-	pipe.SendQueryPrepared(name, c.args, nil, nil)
+	pipe.SendQueryPrepared(s.name, c.args, nil, nil)
+	return isNew
 }
 
 func readResult(reader *pgconn.ResultReader, s sqltx.Statement, rows *receiver) (result sqltx.Result, err error) {

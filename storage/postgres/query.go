@@ -31,8 +31,7 @@ func (d *Database) query(ctx context.Context, sql string, args ...string) ([][]s
 	}
 	pipe := pipelineOf(conn.PgConn(), d.pooled)
 	rows, err := queryAfter(ctx, pipe, settings, sql, args)
-	if sqlState(err) == unknownStatement { // A write on this connection has run DEALLOCATE.
-		pipe.stale = true
+	if sqlState(err) == unknownStatement { // The pipeline has emptied its cache.
 		return queryAfter(ctx, pipe, settings, sql, args)
 	}
 	return rows, err

@@ -27,7 +27,9 @@ type snapshot struct {
 	fence feed.Fence
 	d     *Database // nil within a write
 
-	actors actorState
+	prepares bool // its statements may stay prepared
+	outdated bool // one that was prepared earlier has failed
+	actors   actorState
 }
 
 // Fence implements [feed.Snapshot].
@@ -60,18 +62,27 @@ func (d *Database) beginRead(ctx context.Context, conn *pgconn.PgConn) string {
 
 // Read implements [feed.Database].
 func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error {
-	return d.withConnection(ctx, lanes.Read, unreadable, func(conn *pgx.Conn) error { return d.readOn(ctx, conn.PgConn(), f) })
+	prepares := d.mayPrepare(lanes.WorkOf(ctx))
+	return d.withConnection(ctx, lanes.Read, unreadable, func(conn *pgx.Conn) error {
+		err := d.readOn(ctx, conn.PgConn(), prepares, f)
+		prepares = false
+		return err
+	})
 }
 
 func unreadable(err error) error { return fmt.Errorf("postgres: read: %w", err) }
 
-func (d *Database) readOn(ctx context.Context, conn *pgconn.PgConn, f func(feed.Snapshot) error) error {
+func (d *Database) readOn(ctx context.Context, conn *pgconn.PgConn, prepares bool, f func(feed.Snapshot) error) error {
 	defer endTransaction(ctx, conn)
 	s, err := d.snapshot(ctx, conn)
 	if err != nil {
 		return fmt.Errorf("postgres: read: %w", err)
 	}
+	s.prepares = prepares
 	err = f(s)
+	if err != nil && s.outdated {
+		err = fmt.Errorf("%w: %w", errOutdated, err)
+	}
 	if _, e := script(ctx, conn, "ROLLBACK"); e != nil && err == nil {
 		err = fmt.Errorf("postgres: read: %w", e)
 	}
@@ -226,18 +237,6 @@ func textArray(items [][]byte) []byte {
 		out = append(out, '"')
 	}
 	return append(out, '}')
-}
-
-// rows runs a statement and calls f with the values of each row, which are valid until f returns.
-func (s *snapshot) rows(ctx context.Context, sql string, args [][]byte, f func(values [][]byte) error) (err error) {
-	reader := s.conn.ExecParams(ctx, labeled(ctx, sql), args, nil, nil, nil)
-	for err == nil && reader.NextRow() {
-		err = f(reader.Values())
-	}
-	if _, e := reader.Close(); e != nil {
-		err = e
-	}
-	return err
 }
 
 func readError(t *row.Table, err error) error {

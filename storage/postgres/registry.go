@@ -88,6 +88,7 @@ func (f *followed) fitting(columns []relationColumn) *layout {
 // registry has the tables of the feed.
 type registry struct {
 	generation atomic.Uint64 // changes with every change below
+	migrations atomic.Uint64 // counts how often a table has left the feed or got another layout
 	// describing holds an element while tables are described, until the descriptions are here. So
 	// an older one never replaces a newer one. It is a lock that a context can give up waiting for.
 	describing chan struct{}
@@ -136,7 +137,11 @@ func (r *registry) put(x *description) *layout {
 		f.passLocked(n.OID)
 	}
 	r.generation.Add(1)
-	return f.addLocked(x.layout())
+	l := x.layout()
+	if n := len(f.layouts); n > 0 && !f.layouts[n-1].equal(l) {
+		r.migrations.Add(1)
+	}
+	return f.addLocked(l)
 }
 
 func (f *followed) passLocked(leaf uint32) {
@@ -187,6 +192,7 @@ func (r *registry) removeLocked(oid uint32) {
 	delete(r.byOID, oid)
 	maps.DeleteFunc(r.leaves, func(_, root uint32) bool { return root == oid })
 	r.generation.Add(1)
+	r.migrations.Add(1)
 }
 
 func (r *registry) remove(oid uint32) {

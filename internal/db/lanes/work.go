@@ -65,6 +65,7 @@ const (
 
 // Setback is the error of an attempt that was rolled back to free its connection.
 type Setback struct {
+	// Cause is zero if the attempt has reached no limit, but had an outdated prepared statement.
 	Cause Cause
 	// Count is the number of attempts so far.
 	Count int
