@@ -103,6 +103,7 @@ var errPolicies = errors.New("under the present row-level security")
 
 // secured is how row-level security applies to one template.
 type secured struct {
+	watcher  *secure.Watcher
 	view     secure.View
 	entities []string // the names of the plans that the template uses
 	reads    *footprint
@@ -155,7 +156,8 @@ func (d *declarations) secure(ctx context.Context, tp *template, table *row.Tabl
 	if err != nil {
 		return err
 	}
-	s := &secured{view: secure.View{Set: set.As(tp.standing.role), Roles: rlsplan.RoleOf(tp.standing.anonymous)}, entities: entities, reads: reads}
+	s := &secured{watcher: d.policies, entities: entities, reads: reads}
+	s.view = secure.View{Set: set.As(tp.standing.role), Roles: rlsplan.RoleOf(tp.standing.anonymous)}
 	s.view.AsRole = tp.standing.evaluated || slices.ContainsFunc(entities, s.view.Evaluates)
 	s.ungranted = s.view.Set.Ungranted(s.view.Roles, tp.def.Entity, reads.accesses)
 	// The default role lacks a grant by mistake. The others are often kept out that way, and their
@@ -204,7 +206,7 @@ func (s *secured) apply(tp *template, declared query.Catalog) (query.Definition,
 		return tp.def, s.applyToStatement(tp, declared)
 	}
 	// The catalog limits all secured entities, so that it has none without its policies.
-	def, catalog := tp.def, s.view.Catalog(declared, s.reads.declared)
+	def, catalog := tp.def, s.view.Catalog(s.watcher, declared, s.reads.declared)
 	if own, found := ownRead(def); found && s.reads.limits(own) {
 		def = s.view.Definition(def, rlsplan.TableNeed(own.Table).Name)
 	} else if s.reads.isSecured(def.Entity) {

@@ -235,7 +235,7 @@ func (dq *declaredQuestion) viewOf(ctx context.Context, actor json.RawMessage) (
 // under compiles the question under the policies of a view.
 func (dq *declaredQuestion) under(view secure.View, declared query.Catalog) (_ *decision, err error) {
 	made := &decision{question: dq.question, view: view}
-	def, catalog := dq.def, view.Catalog(declared, dq.source.Entities())
+	def, catalog := dq.def, view.Catalog(dq.source.Watcher, declared, dq.source.Entities())
 	plans.Of(&catalog).Sparse = dq.sparse
 	plans.Of(&catalog).WholeRows = dq.policy != nil
 	if dq.admits != nil {

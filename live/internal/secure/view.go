@@ -2,14 +2,12 @@ package secure
 
 import (
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // View is the entities as the policies let some roles see them.
@@ -65,54 +63,25 @@ func (v View) Limit(plan string) plans.Limit {
 	return plans.Limit{Condition: v.condition(plan), Columns: v.granted(plan), ByDatabase: v.Evaluates(plan), Unplanned: !v.Set.Has(plan)}
 }
 
-// Catalog returns a catalog in which some entities are limited by their policies.
-func (v View) Catalog(c query.Catalog, entities []rlsplan.Entity) query.Catalog {
-	c.Entities = maps.Clone(c.Entities)
+// Catalog returns a catalog in which some entities are limited by their policies. Its maps are
+// shared by all such catalogs of the watcher, and must not be changed.
+func (v View) Catalog(w *Watcher, c query.Catalog, entities []rlsplan.Entity) query.Catalog {
+	key := catalogKey{view: v, entities: c.Entities, rules: c.Rules, secured: entities}
+	l := w.limits.get(key, func() *limits { return newLimits(v, c, entities) })
+	c.Entities = l.entities
 	security := plans.Of(&c)
-	security.Granted = map[string][]string{}
-	security.Policed = nil
+	security.Granted = l.granted
+	security.Policed = l.policed
 	security.Updates = v.Updates(entities)
-	for _, secured := range entities {
-		name := secured.Name
-		e, declared := c.Entities[name]
-		if !declared || !v.applies(name) {
-			continue
-		}
-		granted := v.granted(name)
-		e.Visible, e.Columns = plans.Both(e.Visible, v.condition(name)), plans.Narrow(e.Columns, granted)
-		c.Entities[name] = e
-		security.Policed = append(security.Policed, name)
-		if granted != nil {
-			security.Granted[name] = granted
-		}
-	}
 	if v.Set == nil {
 		return c
 	}
 	if v.AsRole {
 		security.Role = v.Set.RoleName(v.Roles)
 	}
-	rules := map[string]query.Rule{}
-	maps.Copy(rules, c.Rules)
-	maps.Copy(rules, v.Set.Rules)
-	c.Rules = rules
-	security.Inner = map[string]plans.Inner{}
-	for name, inner := range v.Set.Inner {
-		security.Inner[name] = plans.Inner{From: inner.From, Visible: inner.Visible, AppliedBy: v.applying(inner, entities)}
-	}
+	c.Rules = l.rules
+	security.Inner = l.inner
 	return c
-}
-
-// applying returns the entities whose condition includes the translated policies of a table.
-func (v View) applying(inner query.Visibility, entities []rlsplan.Entity) (names []string) {
-	table := row.ParseName(row.PostgreSQL, inner.From)
-	for _, e := range entities {
-		p := v.Set.Plan(e.Name)
-		if e.Table == table && p.Kind == rlsplan.Translated && !v.Evaluates(e.Name) && p.Condition == inner.Visible {
-			names = append(names, e.Name)
-		}
-	}
-	return names
 }
 
 // Definition limits a query by the plan for the table that it is over.
@@ -131,14 +100,20 @@ func (w *Watcher) Unplanned(c query.Catalog) query.Catalog {
 	if len(entities) == 0 {
 		return c
 	}
-	c.Entities = maps.Clone(c.Entities)
-	for _, e := range entities {
-		if visibility, ok := c.Entities[e.Name]; ok && e.Imported == "" {
+	key := catalogKey{entities: c.Entities, secured: entities}
+	c.Entities = w.unplanned.get(key, func() map[string]query.Visibility { return unplannedEntities(key.entities, entities) })
+	return c
+}
+
+func unplannedEntities(declared map[string]query.Visibility, secured []rlsplan.Entity) map[string]query.Visibility {
+	all := maps.Clone(declared)
+	for _, e := range secured {
+		if visibility, ok := all[e.Name]; ok && e.Imported == "" {
 			visibility.Visible = evaluated
-			c.Entities[e.Name] = visibility
+			all[e.Name] = visibility
 		}
 	}
-	return c
+	return all
 }
 
 // Source gives a write the plans behind a catalog.
@@ -155,7 +130,7 @@ func Of(c query.Catalog) (s Source, ok bool) {
 
 // Same reports whether two sources have the same entities. An engine never changes their map.
 func (s Source) Same(other Source) bool {
-	return s.Watcher == other.Watcher && reflect.ValueOf(s.declared).UnsafePointer() == reflect.ValueOf(other.declared).UnsafePointer()
+	return s.Watcher == other.Watcher && sameMap(s.declared, other.declared)
 }
 
 // Declared returns the catalog as if no entity had row-level security.
@@ -168,6 +143,10 @@ func (s Source) Declared(c query.Catalog) query.Catalog {
 // entity whose policies PostgreSQL evaluates. If the write itself is asActor, copied rules may read
 // each other as they are, since PostgreSQL has the last word.
 func (s Source) ForWrite(c query.Catalog, set *rlsplan.Set, asActor bool) query.Catalog {
-	limited := slices.DeleteFunc(slices.Clone(s.Entities()), func(e rlsplan.Entity) bool { return e.Imported != "" && asActor })
-	return View{Set: set, Roles: survey.Everyone}.Catalog(s.Declared(c), limited)
+	limited := s.Entities()
+	isCopied := func(e rlsplan.Entity) bool { return e.Imported != "" }
+	if asActor && slices.ContainsFunc(limited, isCopied) {
+		limited = slices.DeleteFunc(slices.Clone(limited), isCopied)
+	}
+	return View{Set: set, Roles: survey.Everyone}.Catalog(s.Watcher, s.Declared(c), limited)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -41,6 +42,9 @@ type Watcher struct {
 	opts    Options
 	catalog sqlrole.Catalog // nil if the database has no row-level security
 	wake    chan struct{}
+
+	limits    catalogCache[*limits]                     // of [View.Catalog]
+	unplanned catalogCache[map[string]query.Visibility] // the entities of [Watcher.Unplanned]
 
 	planning chan struct{} // a lock that a context can give up waiting for; guards below
 	version  string        // of the catalog that set was made for; empty if it is distrusted
@@ -279,6 +283,7 @@ func (w *Watcher) publish(set *rlsplan.Set, edits int) {
 	if set != nil {
 		w.catalog.DiscardPlans(set.FoldsCaller || set.Outdated)
 	}
+	w.limits.clear() // Its keys would keep the earlier sets in memory.
 	w.mu.Lock()
 	before := w.set
 	w.set, w.planned = set, edits
