@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -13,13 +14,14 @@ import (
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 )
 
-// The types of the messages of Hocuspocus, each with its step.
+// The types of the messages of Hocuspocus, with their steps.
 const (
 	yjsVector     = "\x00\x00"
 	yjsDifference = "\x00\x01"
 	yjsToken      = "\x02\x00"
 	yjsDenied     = "\x02\x01"
 	yjsGranted    = "\x02\x02"
+	yjsNotice     = "\x05"
 )
 
 // document is the Yjs document of a page on a screen. It has a socket of its own, because the
@@ -33,26 +35,43 @@ type document struct {
 	content []byte // one update
 }
 
-// openDocument begins to open a document, which counts as a view until its content has arrived. It
-// stays open until it is closed or ctx ends. If the server ends it, the screens fail.
+// errTryAgain means that an overloaded server has ended a document, and asks to open it again.
+var errTryAgain = errors.New("try again")
+
+// openDocument begins to open a document, which stays open until it is closed or ctx ends. Like the
+// TypeScript client, it tries again if the server asks for that. Any other end fails the screens.
 func (s *screens) openDocument(ctx context.Context, user, page int) *document {
 	ctx, cancel := context.WithCancel(ctx)
 	d := &document{user: user, page: page, close: cancel}
-	c := s.all[user]
-	c.mu.Lock()
-	v := c.newViewLocked("document", page)
-	c.mu.Unlock()
+	opened := s.all[user].awaitDocument(page)
 	s.readers.Go(func() {
-		err := d.read(ctx, s.server.addr, func() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.markOpenedLocked(v.id, time.Now())
-		})
+		err := d.read(ctx, s.server.addr, opened)
+		for errors.Is(err, errTryAgain) || websocket.IsCloseError(err, websocket.CloseTryAgainLater) {
+			s.reopened.Add(1)
+			earlier := opened
+			opened = s.all[user].awaitDocument(page)
+			earlier()
+			time.Sleep(time.Second)
+			err = d.read(ctx, s.server.addr, opened)
+		}
 		if ctx.Err() == nil {
 			s.fail(fmt.Errorf("user %d: the document of page %d: %w", user, page, err))
 		}
+		opened()
 	})
 	return d
+}
+
+// awaitDocument counts a document as a view that is opening, until the first call of opened.
+func (c *screen) awaitDocument(page int) (opened func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v := c.newViewLocked("document", page)
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.markOpenedLocked(v.id, time.Now())
+	}
 }
 
 // read syncs as a client without a stored copy does, and then reads until the socket ends.
@@ -61,6 +80,8 @@ func (d *document) read(ctx context.Context, addr string, opened func()) error {
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	address := string(yupdate.AppendBytes(nil, fmt.Sprint("page.", d.page)))
 	send := func(kind, data string) error {
@@ -72,8 +93,9 @@ func (d *document) read(ctx context.Context, addr string, opened func()) error {
 		var message []byte
 		_, message, err = conn.ReadMessage()
 		message = bytes.TrimPrefix(message, []byte(address))
-		if bytes.Contains(message, []byte(`{"type":"closed"`)) {
-			return fmt.Errorf("the server sent %q", message)
+		if notice, ok := bytes.CutPrefix(message, []byte(yjsNotice)); ok {
+			err = noticeError(yupdate.NewReader(notice).Bytes())
+			continue
 		}
 		if len(message) < len(yjsVector) {
 			continue
@@ -92,6 +114,22 @@ func (d *document) read(ctx context.Context, addr string, opened func()) error {
 		}
 	}
 	return err
+}
+
+// noticeError returns an error if a notice ends the document.
+func noticeError(text []byte) error {
+	var notice struct {
+		Type string
+		Code int
+	}
+	switch err := json.Unmarshal(text, &notice); {
+	case err != nil || notice.Type != "closed":
+		return err
+	case notice.Code == websocket.CloseTryAgainLater:
+		return errTryAgain
+	default:
+		return fmt.Errorf("the server sent %s", text)
+	}
 }
 
 // verify fails unless an opened document has the database's content and the user's permission.

@@ -47,6 +47,7 @@
 // shares. Its scenarios check the clients' rows too.
 //
 //	wiki      opening -clients screens and each of -parts, under each form of -rules
+//	wikizero  the same without documents, searches and dashboards, beside Zero with -zero
 package main
 
 import (
@@ -77,11 +78,11 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,policy", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,policy", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
-	zeroDir      = flag.String("zero", "", "folder in which @rocicorp/zero@1.11.3 is installed, for the scenarios mix, kinds and chatzero")
+	zeroDir      = flag.String("zero", "", "folder in which @rocicorp/zero@1.11.3 is installed, for the scenarios mix, kinds, chatzero, companyzero and wikizero")
 	otherBinary  = flag.String("tidewire", "", "a binary that the application scenarios measure instead of this checkout")
 	baseline     = flag.String("baseline", "", "a second binary that the application scenarios measure")
 	databaseKind = flag.String("database", "postgres", "postgres or sqlite, for the scenarios mix, kinds, viewers and open")
@@ -149,6 +150,7 @@ func run(ctx context.Context) error {
 		{"overload", chatOverload},
 		{"kept", chatWithKeptResults},
 		{"wiki", wiki},
+		{"wikizero", wikiBesideZero},
 		{"policy", evaluatedPolicy},
 	} {
 		if slices.Contains(strings.Split(*only, ","), s.name) {

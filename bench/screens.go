@@ -97,6 +97,7 @@ type screens struct {
 	opening   atomic.Int64 // views that wait for their result
 	awaited   atomic.Int64 // deliveries that have not arrived
 	lastFrame atomic.Int64 // when any screen last received one, in Unix microseconds
+	reopened  atomic.Int64 // documents that the server asked to open again
 	closing   atomic.Bool
 	firstErr  atomic.Pointer[error]
 }

@@ -19,9 +19,10 @@ type trial struct {
 
 // setup says what a scenario needs of each trial.
 type setup struct {
-	config    string      // for Tidewire
-	prepare   []statement // run before the server starts
-	zeroQuery zeroQuery   // if not nil, Zero takes part when -zero is given
+	config       string      // for Tidewire
+	prepare      []statement // run before the server starts
+	zeroQuery    zeroQuery   // if not nil, Zero takes part when -zero is given
+	zeroSettings []string    // environment variables, for a scenario that Zero's defaults do not suit
 }
 
 // eachTrial calls run with each server in turn.
@@ -55,7 +56,7 @@ func eachTrial(ctx context.Context, db store, s setup, run func(*trial) error) e
 	if s.zeroQuery == nil || *zeroDir == "" || *databaseKind != "postgres" {
 		return nil
 	}
-	return try("zero", func(url string) (*syncServer, error) { return startZero(ctx, url, s.zeroQuery) })
+	return try("zero", func(url string) (*syncServer, error) { return startZero(ctx, url, s.zeroQuery, s.zeroSettings) })
 }
 
 // sample is what some operations took.

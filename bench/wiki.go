@@ -26,7 +26,7 @@ var (
 	wikiPolicies string
 )
 
-var wikiApplication = application{input: wikiInput}
+var wikiApplication = application{input: wikiInput, zeroTables: zeroWikiTables, zeroRows: tableRows.wikiRows}
 
 // wikiParts has the measurements that -parts can name.
 var wikiParts = map[string]func(*wikiTrial, context.Context) error{
@@ -46,6 +46,8 @@ type wikiRun struct {
 	form  string // flat, recipe or policies
 	parts []string
 	rate  float64 // of the mix
+	// besideZero leaves out the documents for all servers, and warms them up with the mix.
+	besideZero bool
 }
 
 // wikiTrial is a trial whose clients have the screen of the wiki.
@@ -57,8 +59,22 @@ type wikiTrial struct {
 
 // wiki measures each of -parts under each of -rules.
 func wiki(ctx context.Context, _ []target) error {
-	for form := range strings.SplitSeq(*ruleForms, ",") {
-		r := wikiRun{form: form, parts: strings.Split(*partNames, ","), rate: *writeRate}
+	return wikiRun{parts: strings.Split(*partNames, ","), rate: *writeRate}.eachForm(ctx, *ruleForms)
+}
+
+// wikiBesideZero measures what Zero can express, with the mix at a rate that it sustains.
+func wikiBesideZero(ctx context.Context, _ []target) error {
+	parts := slices.DeleteFunc(strings.Split(*partNames, ","), func(part string) bool { return part == "search" || part == "dashboard" })
+	forms := "recipe"
+	if isFlagSet("rules") {
+		forms = *ruleForms
+	}
+	return wikiRun{parts: parts, rate: rateOr(4), besideZero: true}.eachForm(ctx, forms)
+}
+
+func (r wikiRun) eachForm(ctx context.Context, forms string) error {
+	for form := range strings.SplitSeq(forms, ",") {
+		r.form = form
 		if err := r.run(ctx); err != nil {
 			return fmt.Errorf("%s: %w", form, err)
 		}
@@ -96,9 +112,16 @@ func (r wikiRun) run(ctx context.Context) error {
 		return err
 	}
 	defer db.stop()
-	printHeading(fmt.Sprintf("The wiki with -rules %s: %d clients, %d pages", r.form, clients, *pageCount), screenColumns)
-	defer fmt.Println()
+	title := "The wiki"
 	s := setup{config: configOf("wiki", "wiki_"+r.form)}
+	if r.besideZero {
+		title += " without documents"
+		s.prepare = zeroWikiIndexes
+		s.zeroQuery = r.zeroWikiQuery
+		s.zeroSettings = zeroWikiSettings
+	}
+	printHeading(fmt.Sprintf("%s: %d clients, %d pages, -rules %s", title, clients, *pageCount, r.form), screenColumns)
+	defer fmt.Println()
 	return eachTrial(ctx, db, s, func(t *trial) error { return r.try(ctx, t, clients) })
 }
 
@@ -114,15 +137,26 @@ func (r wikiRun) try(ctx context.Context, t *trial, clients int) error {
 	ctx, closeDocuments := context.WithCancel(ctx)
 	defer closeDocuments()
 	d := newWikiDriver(t.db, data, s, clients)
-	d.documents = make([]*document, clients)
+	if !r.besideZero {
+		d.documents = make([]*document, clients)
+	}
 	w := &wikiTrial{&screenTrial{t, s, d.act}, r, d}
 	if err := w.measureOpening(ctx, func() error { return d.openScreens(ctx) }); err != nil {
 		return err
+	}
+	if r.besideZero {
+		// Zero compiles its hot code meanwhile.
+		if _, _, err := w.act(ctx, "mix", r.rate, 5*time.Second); err != nil {
+			return err
+		}
 	}
 	for _, part := range r.parts {
 		if err := wikiParts[part](w, ctx); err != nil {
 			return err
 		}
+	}
+	if n := s.reopened.Load(); n > 0 {
+		fmt.Printf("| %s | documents that the server ended | %d |\n", t.name, n)
 	}
 	return w.verify(ctx)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -11,9 +12,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 )
+
+var zeroEnv = flag.String("zeroenv", "", "further settings of Zero, as NAME=VALUE,NAME=VALUE")
 
 const zeroAddr = "127.0.0.1:18090"
 
@@ -57,7 +61,7 @@ func (s zeroSchema) encode() []byte {
 }
 
 // startZero starts zero-cache with an empty environment and without telemetry.
-func startZero(ctx context.Context, databaseURL string, queries zeroQuery) (*syncServer, error) {
+func startZero(ctx context.Context, databaseURL string, queries zeroQuery, settings []string) (*syncServer, error) {
 	dir, err := os.MkdirTemp("", "bench-zero-")
 	if err != nil {
 		return nil, err
@@ -78,6 +82,8 @@ func startZero(ctx context.Context, databaseURL string, queries zeroQuery) (*syn
 		"ZERO_UPSTREAM_DB=" + databaseURL, "ZERO_REPLICA_FILE=" + dir + "/replica.db", "ZERO_PORT=18090", "ZERO_CHANGE_STREAMER_ADDRESS=127.0.0.1:18091",
 		"ZERO_QUERY_URL=" + api.URL, "ZERO_MUTATE_URL=" + api.URL, "ZERO_ADMIN_PASSWORD=bench", "ZERO_LOG_LEVEL=error",
 	}
+	cmd.Env = append(cmd.Env, settings...)
+	cmd.Env = append(cmd.Env, strings.FieldsFunc(*zeroEnv, func(r rune) bool { return r == ',' })...)
 	if err := cmd.Start(); err != nil {
 		cleanUp()
 		return nil, err
@@ -226,7 +232,7 @@ func zeroBoardQuery(_ string, project, user int) string {
 	return fmt.Sprintf(`{"table":"issue","where":%s,"orderBy":[["id","desc"]],"related":[%s],"limit":%d}`, where, include, boardLimit)
 }
 
-// zeroEquals compares a column with a number or a boolean.
+// zeroEquals compares a column with a number, a boolean or JSON text.
 func zeroEquals(column string, value any) string {
 	return fmt.Sprintf(`{"type":"simple","left":{"type":"column","name":%q},"op":"=","right":{"type":"literal","value":%v}}`, column, value)
 }
@@ -243,4 +249,23 @@ func zeroExists(related string) string {
 // zeroRelated returns a subquery. More has its further members, each after a comma.
 func zeroRelated(alias, parentField, table, childField, more string) string {
 	return fmt.Sprintf(`{"correlation":{"parentField":[%q],"childField":[%q]},"subquery":{"table":%q,"alias":%q%s}}`, parentField, childField, table, alias, more)
+}
+
+func zeroText(column, value string) string { return zeroEquals(column, strconv.Quote(value)) }
+
+func zeroIsNull(column string) string {
+	return fmt.Sprintf(`{"type":"simple","left":{"type":"column","name":%q},"op":"IS","right":{"type":"literal","value":null}}`, column)
+}
+
+// zeroWhere, zeroInclude and zeroNewest return members of a query, each after a comma.
+func zeroWhere(condition string) string { return `,"where":` + condition }
+
+func zeroInclude(related ...string) string { return `,"related":[` + strings.Join(related, ",") + "]" }
+
+func zeroNewest(limit int, columns ...string) string {
+	var order []string
+	for _, column := range columns {
+		order = append(order, fmt.Sprintf(`[%q,"desc"]`, column))
+	}
+	return fmt.Sprintf(`,"orderBy":[%s],"limit":%d`, strings.Join(order, ","), limit)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -20,33 +19,27 @@ var zeroChatTables = zeroSchema{
 // zeroChatQuery defines the queries of config/chat.yaml for Zero, except for "unread". It leaves
 // out each rule that the parent row's rule implies, as one who writes such queries by hand would.
 func zeroChatQuery(name string, input, user int) string {
-	where := func(condition string) string { return `,"where":` + condition }
-	include := func(related ...string) string { return `,"related":[` + strings.Join(related, ",") + "]" }
-	newest := func(column string, limit int) string {
-		return fmt.Sprintf(`,"orderBy":[[%q,"desc"]],"limit":%d`, column, limit)
-	}
-
 	own := zeroEquals("person_id", user)
-	inWorkspace := zeroExists(zeroRelated("own_member", "workspace_id", "member", "workspace_id", where(own)))
-	joined := zeroExists(zeroRelated("own_joined", "id", "joined", "channel_id", where(own)))
+	inWorkspace := zeroExists(zeroRelated("own_member", "workspace_id", "member", "workspace_id", zeroWhere(own)))
+	joined := zeroExists(zeroRelated("own_joined", "id", "joined", "channel_id", zeroWhere(own)))
 	visibleChannel := zeroJoin("and", inWorkspace, zeroJoin("or", zeroEquals("private", false), joined))
-	visibleMessage := zeroExists(zeroRelated("channel", "channel_id", "channel", "id", where(visibleChannel)))
-	visiblePerson := zeroExists(zeroRelated("members", "id", "member", "person_id", where(inWorkspace)))
-	author := zeroRelated("author", "author_id", "person", "id", where(visiblePerson))
+	visibleMessage := zeroExists(zeroRelated("channel", "channel_id", "channel", "id", zeroWhere(visibleChannel)))
+	visiblePerson := zeroExists(zeroRelated("members", "id", "member", "person_id", zeroWhere(inWorkspace)))
+	author := zeroRelated("author", "author_id", "person", "id", zeroWhere(visiblePerson))
 
 	switch name {
 	case "messages":
 		reactions := zeroRelated("reactions", "id", "reaction", "message_id", "")
-		return `{"table":"message"` + where(zeroJoin("and", zeroEquals("channel_id", input), visibleMessage)) + newest("id", 50) + include(author, reactions) + "}"
+		return `{"table":"message"` + zeroWhere(zeroJoin("and", zeroEquals("channel_id", input), visibleMessage)) + zeroNewest(50, "id") + zeroInclude(author, reactions) + "}"
 	case "sidebar":
-		last := zeroRelated("last", "id", "message", "channel_id", newest("id", 1))
-		return `{"table":"channel"` + where(zeroJoin("and", joined, inWorkspace)) + include(last) + "}"
+		last := zeroRelated("last", "id", "message", "channel_id", zeroNewest(1, "id"))
+		return `{"table":"channel"` + zeroWhere(zeroJoin("and", joined, inWorkspace)) + zeroInclude(last) + "}"
 	case "inbox":
-		message := zeroRelated("message", "message_id", "message", "id", where(visibleMessage)+include(author))
-		return `{"table":"mention"` + where(own) + newest("message_id", 20) + include(message) + "}"
+		message := zeroRelated("message", "message_id", "message", "id", zeroWhere(visibleMessage)+zeroInclude(author))
+		return `{"table":"mention"` + zeroWhere(own) + zeroNewest(20, "message_id") + zeroInclude(message) + "}"
 	default:
 		person := zeroRelated("person", "person_id", "person", "id", "")
-		return `{"table":"member"` + where(zeroJoin("and", zeroEquals("workspace_id", input), inWorkspace)) + include(person) + "}"
+		return `{"table":"member"` + zeroWhere(zeroJoin("and", zeroEquals("workspace_id", input), inWorkspace)) + zeroInclude(person) + "}"
 	}
 }
 
