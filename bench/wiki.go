@@ -45,7 +45,9 @@ var wikiParts = map[string]func(*wikiTrial, context.Context) error{
 type wikiRun struct {
 	form  string // flat, recipe or policies
 	parts []string
-	rate  float64 // of the mix
+	// The mix has rate actions a second, and lasts for length.
+	rate   float64
+	length time.Duration
 	// besideZero leaves out the documents for all servers, and warms them up with the mix.
 	besideZero bool
 }
@@ -59,17 +61,20 @@ type wikiTrial struct {
 
 // wiki measures each of -parts under each of -rules.
 func wiki(ctx context.Context, _ []target) error {
-	return wikiRun{parts: strings.Split(*partNames, ","), rate: *writeRate}.eachForm(ctx, *ruleForms)
+	r := wikiRun{parts: strings.Split(*partNames, ","), rate: *writeRate, length: lengthOr(10 * time.Second)}
+	return r.eachForm(ctx, *ruleForms)
 }
 
-// wikiBesideZero measures what Zero can express, with the mix at a rate that it sustains.
+// wikiBesideZero measures what Zero can express. The mix is slow, because Zero takes seconds for a
+// new page.
 func wikiBesideZero(ctx context.Context, _ []target) error {
 	parts := slices.DeleteFunc(strings.Split(*partNames, ","), func(part string) bool { return part == "search" || part == "dashboard" })
 	forms := "recipe"
 	if isFlagSet("rules") {
 		forms = *ruleForms
 	}
-	return wikiRun{parts: parts, rate: rateOr(4), besideZero: true}.eachForm(ctx, forms)
+	r := wikiRun{parts: parts, rate: rateOr(1), length: lengthOr(30 * time.Second), besideZero: true}
+	return r.eachForm(ctx, forms)
 }
 
 func (r wikiRun) eachForm(ctx context.Context, forms string) error {
@@ -146,7 +151,7 @@ func (r wikiRun) try(ctx context.Context, t *trial, clients int) error {
 	}
 	if r.besideZero {
 		// Zero compiles its hot code meanwhile.
-		if _, _, err := w.act(ctx, "mix", r.rate, 5*time.Second); err != nil {
+		if _, _, err := w.act(ctx, "mix", 4, 5*time.Second); err != nil {
 			return err
 		}
 	}
@@ -175,7 +180,7 @@ func (w *wikiTrial) measureVisits(ctx context.Context) error {
 
 func (w *wikiTrial) measureMix(ctx context.Context) error {
 	return w.measureUntilIdle(ctx, fmt.Sprintf("mix %g", w.rate), func() (int, error) {
-		return pacedAt(w.rate, lengthOr(10*time.Second), func() error { return w.perform(ctx, "mix") })
+		return pacedAt(w.rate, w.length, func() error { return w.perform(ctx, "mix") })
 	})
 }
 
