@@ -2,6 +2,7 @@ package query
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire/live/internal/plans"
 )
@@ -138,12 +139,30 @@ func (p *proofPlan) kindOf(w *Watch, proof *proofSource) sourceKind {
 		return boundedByOwn
 	case proof.byKey():
 		return provedByKey
-	case p.own.refersToOwnRow(w), w.Selective && !inRule:
+	case p.own.refersToOwnRow(w), w.Selective && !inRule, p.choosesAllRows(w):
 		return refersToOwn
 	case linked && inRule:
 		return provedByLink
 	}
 	return unlinked
+}
+
+// choosesAllRows reports whether the rows of a watch are those that a list without a limit shows,
+// because the input chooses them in its where. Breadcrumbs are an example:
+//
+//	id IN (SELECT ancestor FROM VISIBLE ancestry WHERE page = $id)
+//
+// As a proof, that table would have all the descendants of each shown page.
+func (p *proofPlan) choosesAllRows(w *Watch) bool {
+	byInput := func(n *node) bool {
+		ofInput := n.arg.param != "" && !strings.HasPrefix(n.arg.param, actorPrefix)
+		return isPin(n) && ofInput && p.own.terms[n.col].source == w.source
+	}
+	chooses := func(n *node) bool {
+		return n.op == opExists && n.sub.sources[0] == w.source && !n.sub.presumed && n.sub.where.requires(byInput)
+	}
+	isList := p.own.emptyTotals == nil && p.own.groupBy == nil
+	return isList && p.own.Definition.Limit == 0 && p.own.where.requires(chooses)
 }
 
 // namesActor reports whether each row of a watch has the actor's id. Other claims do not count,

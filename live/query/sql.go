@@ -182,6 +182,8 @@ type writer struct {
 	single  bool // the condition is asked about one row
 	limited bool // the statement reads the first rows, and locks none
 
+	enclosing []*node // the conditions of the subqueries around the present text
+
 	writeTime *time.Time // see [plans.Bound]
 	inverted  bool       // unreadable times have the opposite outcome: see [writer.timedLeaf]
 

@@ -266,7 +266,8 @@ func (w *writer) looksUp(n *node) bool {
 	if n.op != opExists || link == nil || s.derived != nil || !slices.Equal(s.table.Key, []int{link.col2 - s.base}) {
 		return false
 	}
-	return w.single || pinned(q.where, link.col, true) ||
+	pinsLink := func(where *node) bool { return pinned(where, link.col, true) }
+	return w.single || pinsLink(q.where) || slices.ContainsFunc(w.enclosing, pinsLink) ||
 		len(q.Table.Key) > 0 && !slices.ContainsFunc(q.Table.Key, func(k int) bool { return !pinned(q.where, k, true) })
 }
 
@@ -306,5 +307,7 @@ func (w *writer) subqueryRows(sub *subquery) {
 		w.text(" AS ", s.alias())
 	}
 	w.text(" WHERE ")
+	w.enclosing = append(w.enclosing, sub.where)
 	w.node(sub.where)
+	w.enclosing = w.enclosing[:len(w.enclosing)-1]
 }

@@ -45,8 +45,9 @@ const pagesFTS = `CREATE VIRTUAL TABLE page_fts USING fts5(title);
 const ownShares = "(SELECT page FROM share WHERE person_id = $actor.id)"
 
 var treeRules = map[string]string{
-	"page": "trashed = 0 AND (id IN " + ownShares + " OR EXISTS (SELECT 1 FROM ancestor a WHERE a.page = page.parent AND a.above IN " + ownShares + "))",
-	"task": "page IN VISIBLE page",
+	"page":     "trashed = 0 AND (id IN " + ownShares + " OR EXISTS (SELECT 1 FROM ancestor a WHERE a.page = page.parent AND a.above IN " + ownShares + "))",
+	"task":     "page IN VISIBLE page",
+	"ancestor": "page IN VISIBLE page OR page = 0",
 }
 
 func withTree(t *testing.T, test func(t *testing.T, b *board)) {
@@ -67,6 +68,7 @@ func newTree(t *testing.T, db *database) *board {
 		{Name: "ofOrg", Entity: "task", Where: "org = $org", Group: []string{"status"}, Values: count},
 		{Name: "ofAll", Entity: "task", Group: []string{"status"}, Values: count},
 		{Name: "page", Entity: "page", Where: "id = $id"},
+		{Name: "breadcrumbs", Entity: "page", Where: "id IN (SELECT above FROM VISIBLE ancestor WHERE page = $id)"},
 		{Name: "newest", Entity: "page", Where: "org = $org", Order: "id DESC", Limit: 3},
 		{Name: "search", Entity: "page", Where: "search(title, $q)", Order: "relevance DESC, id", Limit: 3},
 	} {
@@ -225,6 +227,21 @@ func TestRowGuardCostsWhatAQueryByKeyCosts(t *testing.T) {
 	})
 }
 
+func TestBreadcrumbsReadNoDescendants(t *testing.T) {
+	withTree(t, func(t *testing.T, b *board) {
+		b.write(nil, growTree)
+		b.open("breadcrumbs", `{"id":30}`, 5) // The first also reads the catalog.
+		var en *live.Entry
+		if spent := b.costOf(func() { en = b.open("breadcrumbs", `{"id":10}`, 1) }); spent.rows > 10 {
+			t.Errorf("the breadcrumbs took %+v", spent)
+		}
+		b.want(en, "1 10")
+		if spent := b.write([]*live.Entry{en}, "%s", newPage(100, 1, 10)); spent.rows > 0 {
+			t.Errorf("a new page took %+v", spent)
+		}
+	})
+}
+
 func TestRankedSearchIsReadOnlyForRowsThatMatchIt(t *testing.T) {
 	withTree(t, func(t *testing.T, b *board) {
 		b.write(nil, growTree)
@@ -266,14 +283,17 @@ func TestShortListScansNoTableOfItsRule(t *testing.T) {
 	db := openPostgres(t, testenv.Postgres(t))
 	b := newTree(t, db)
 	db.exec(strings.ReplaceAll(growTree, "-i", "1000 + i") + "; ANALYZE")
-	planOf := func() string {
-		q := must(b.Compiled(t.Context(), "newest"))
-		statement := bind(q, `{"org":1}`, claimsOf(1)).SQL(query.Read{Limit: 20})
+	planOf := func(name, input string) string {
+		q := must(b.Compiled(t.Context(), name))
+		statement := bind(q, input, claimsOf(1)).SQL(query.Read{Limit: 20})
 		statement.SQL = "EXPLAIN " + statement.SQL
 		text := &row.Table{Columns: []row.Column{{Type: row.Type{Kind: row.Text}}}}
 		return ids(db.rows(text, statement))
 	}
-	if plan := planOf(); !strings.Contains(plan, "Index Cond: (page = page.parent)") {
+	if plan := planOf("breadcrumbs", `{"id":10}`); strings.Contains(plan, "Seq Scan on page") {
+		t.Errorf("the plan of the breadcrumbs is %s", plan)
+	}
+	if plan := planOf("newest", `{"org":1}`); !strings.Contains(plan, "Index Cond: (page = page.parent)") {
 		t.Errorf("the plan is %s", plan)
 	}
 	b.want(b.open("newest", `{"org":1}`, 1), "3500 3499 3498")
