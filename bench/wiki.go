@@ -142,10 +142,13 @@ func (r wikiRun) try(ctx context.Context, t *trial, clients int) error {
 	ctx, closeDocuments := context.WithCancel(ctx)
 	defer closeDocuments()
 	d := newWikiDriver(t.db, data, s, clients)
+	w := &wikiTrial{&screenTrial{t, s, d.act}, r, d}
 	if !r.besideZero {
 		d.documents = make([]*document, clients)
+		if err := w.writeDocuments(ctx); err != nil {
+			return err
+		}
 	}
-	w := &wikiTrial{&screenTrial{t, s, d.act}, r, d}
 	if err := w.measureOpening(ctx, func() error { return d.openScreens(ctx) }); err != nil {
 		return err
 	}
@@ -164,6 +167,23 @@ func (r wikiRun) try(ctx context.Context, t *trial, clients int) error {
 		fmt.Printf("| %s | documents that the server ended | %d |\n", t.name, n)
 	}
 	return w.verify(ctx)
+}
+
+// writeDocuments gives each page a Yjs update that inserts 1,000 characters. It lets the server
+// finish its first start before that. A node that finds documents then stores a record for each,
+// which takes minutes and would count as the cost of the actions.
+func (w *wikiTrial) writeDocuments(ctx context.Context) error {
+	time.Sleep(2 * time.Second)
+	if err := w.awaitIdleServer(ctx); err != nil {
+		return err
+	}
+	err := w.db.commit(ctx, sqlOf(`INSERT INTO page_updates (page, data)
+		SELECT id, '\x0101010004010174e807'::bytea || convert_to(rpad('Page ' || id, 1000, ' and so on'), 'UTF8') || '\x00'::bytea
+		FROM pages WHERE org_id = $1`, wikiOrg))
+	if err != nil {
+		return err
+	}
+	return w.awaitIdleServer(ctx)
 }
 
 // singly returns a part that measures an action, and waits for an idle server after each.

@@ -160,7 +160,7 @@ func (d *wikiDriver) abandonDisplaced() {
 	}
 }
 
-const insertPage = `INSERT INTO pages (id, org_id, parent, title, created) VALUES ($1, $2, $3, $4, $5)`
+const insertPage = `INSERT INTO pages (id, org_id, parent, title, seq) VALUES ($1, $2, $3, $4, $5)`
 
 // addPage adds a page below the open one.
 func (d *wikiDriver) addPage(ctx context.Context, user int) error {

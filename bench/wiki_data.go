@@ -121,7 +121,7 @@ type wikiData struct {
 func readWiki(ctx context.Context, db store, flat bool) (*wikiData, error) {
 	w := &wikiData{tables: tableRows{}, teams: map[string][]int{}}
 	for _, rest := range []string{
-		"pages WHERE org_id = 'acme' ORDER BY created",
+		"pages WHERE org_id = 'acme' ORDER BY seq",
 		"members WHERE org_id = 'acme'",
 		"teammates WHERE org_id = 'acme' ORDER BY team, user_id",
 		"shares WHERE org_id = 'acme'",
@@ -234,14 +234,14 @@ func (t tableRows) wikiRows(v view, user int) (rows []record) {
 		for _, pair := range t.where("ancestors", "page", page) {
 			rows = append(rows, t.where("pages", "id", pair["ancestor"])...)
 		}
-		slices.SortFunc(rows, by("created"))
+		slices.SortFunc(rows, by("seq"))
 		return rows
 	case "comments":
 		return newestOf(t.where("comments", "page", page), "id", commentLimit)
 	case "roots":
 		return sortedByText(t.where("pages", "parent", nil), "id")
 	case "newest":
-		return newestOf(slices.Clone(t["pages"]), "created", wikiLimit)
+		return newestOf(slices.Clone(t["pages"]), "seq", wikiLimit)
 	case "members":
 		return sortedByText(slices.Clone(t["members"]), "user_id")
 	case "favourites":

@@ -5,7 +5,7 @@ import "strconv"
 var zeroWikiTables = zeroSchema{
 	"members":       {key: []string{"org_id", "user_id"}, strings: []string{"org_id", "user_id", "role", "email"}},
 	"teammates":     {key: []string{"user_id", "org_id", "team"}, strings: []string{"org_id", "team", "user_id"}},
-	"pages":         {key: []string{"id"}, numbers: []string{"created", "deleted_at"}, strings: []string{"id", "org_id", "parent", "title"}},
+	"pages":         {key: []string{"id"}, numbers: []string{"seq", "deleted_at"}, strings: []string{"id", "org_id", "parent", "title"}},
 	"shares":        {key: []string{"user_id", "page"}, strings: []string{"org_id", "page", "user_id"}, booleans: []string{"edit"}},
 	"team_shares":   {key: []string{"org_id", "team", "page"}, strings: []string{"org_id", "page", "team"}, booleans: []string{"edit"}},
 	"ancestors":     {key: []string{"ancestor", "page"}, strings: []string{"page", "ancestor"}},
@@ -58,7 +58,7 @@ func (r wikiRun) zeroWikiQuery(name string, input, user int) string {
 	case "roots":
 		return pages(zeroJoin("and", inOrg, zeroIsNull("parent")), "")
 	case "newest":
-		return pages(inOrg, zeroNewest(wikiLimit, "created", "id"))
+		return pages(inOrg, zeroNewest(wikiLimit, "seq", "id"))
 	case "favourites":
 		return `{"table":"favourites"` + zeroWhere(own) + target("page") + "}"
 	case "notifications":

@@ -20,7 +20,7 @@ CREATE TABLE pages (
   org_id text NOT NULL REFERENCES orgs,
   parent text,
   title text NOT NULL DEFAULT '',
-  created integer NOT NULL,
+  seq integer NOT NULL,
   deleted_at timestamptz,
   UNIQUE (org_id, id),
   FOREIGN KEY (org_id, parent) REFERENCES pages (org_id, id));
@@ -97,13 +97,11 @@ INSERT INTO team_shares SELECT org, x || n, CASE WHEN n < 12 THEN 'team' || n EL
 INSERT INTO shares SELECT org, x || (140 + (u * 37 + k * 211) % ({pages} - 140)), user_id, k = 0 FROM person, generate_series(0, 2) k
   ON CONFLICT DO NOTHING;
 
--- A page has three comments, three tasks, and a Yjs update that inserts 1,000 characters.
+-- A page has three comments and three tasks. The benchmark adds its document later.
 INSERT INTO comments (page, user_id, body)
   SELECT x || n, x || (n + k) % {people}, rpad('Comment ' || k, 100, ' and so on') FROM generate_series(0, 2) k, generate_series(0, {pages} - 1) n, tenant;
 INSERT INTO tasks (org_id, page, status)
-  SELECT org_id, id, (ARRAY['open', 'started', 'blocked', 'done'])[1 + (created / 20 + k) % 4] FROM generate_series(0, 2) k, pages;
-INSERT INTO page_updates (page, data)
-  SELECT id, '\x0101010004010174e807'::bytea || convert_to(rpad('Page ' || id, 1000, ' and so on'), 'UTF8') || '\x00'::bytea FROM pages;
+  SELECT org_id, id, (ARRAY['open', 'started', 'blocked', 'done'])[1 + (seq / 20 + k) % 4] FROM generate_series(0, 2) k, pages;
 
 -- A person has five favourites and 25 notifications, some about pages that they cannot see.
 INSERT INTO favourites SELECT user_id, x || (u * 13 + k * 101) % {pages} FROM person, generate_series(0, 4) k ON CONFLICT DO NOTHING;
@@ -113,7 +111,7 @@ DROP VIEW person, tenant;
 
 CREATE INDEX ON members (user_id);
 CREATE INDEX ON pages (parent);
-CREATE INDEX ON pages (org_id, created, id);
+CREATE INDEX ON pages (org_id, seq, id);
 CREATE INDEX ON pages USING gin (to_tsvector('simple', regexp_replace(title, '[-+./:<>@&~]', ' ', 'g')));
 CREATE INDEX ON shares (page);
 CREATE INDEX ON team_shares (page);

@@ -13,12 +13,12 @@ queries:
   - name: breadcrumbs
     entity: page
     where: id IN (SELECT ancestor FROM VISIBLE ancestry WHERE page = $id)
-    order: created
+    order: seq
     guard: authenticated
   - {name: comments, entity: comment, where: page = $id, order: id DESC, limit: 50, guard: authenticated}
   # These five stay.
   - {name: roots, entity: page, where: org_id = $org AND parent IS NULL, order: id, guard: authenticated}
-  - {name: newest, entity: page, where: org_id = $org, order: created DESC, limit: 20, guard: authenticated}
+  - {name: newest, entity: page, where: org_id = $org, order: seq DESC, limit: 20, guard: authenticated}
   - name: favourites
     entity: favourite
     order: page
