@@ -163,3 +163,16 @@ func TestIndexForLanguageModelsIsGenerated(t *testing.T) {
 		t.Error("llms.txt differs from docs/README.md: run go test ./docs -update")
 	}
 }
+
+// The site has no pages of spec, so a redirect must lead to the manual.
+func TestMovedPagesLeadToTheManual(t *testing.T) {
+	t.Parallel()
+	pages := files(t, repository, ".md")
+	for _, target := range captures(t, `": "([^"]+)"`, "site/moved.json") {
+		file, anchor, _ := strings.Cut(target, "#")
+		page, exists := pages[file]
+		if !exists || !strings.HasPrefix(file, "docs/") || anchor != "" && !slices.Contains(anchors(page), anchor) {
+			t.Errorf("site/moved.json: the manual has no %s", target)
+		}
+	}
+}
