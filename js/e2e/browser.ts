@@ -95,3 +95,17 @@ export function troubles(page: Page): string[] {
   })
   return list
 }
+
+/** Waits for the writes to IndexedDB that have begun: a read gets its turn after them. */
+export async function storedOnDevice(page: Page): Promise<void> {
+  await page.evaluate(async () => {
+    for (const { name = '' } of await indexedDB.databases()) {
+      const opening = indexedDB.open(name)
+      await new Promise((resolve) => opening.addEventListener('success', resolve))
+      const stores = [...opening.result.objectStoreNames]
+      const counts = stores.map((store) => opening.result.transaction(store).objectStore(store).count())
+      await Promise.all(counts.map((count) => new Promise((resolve) => count.addEventListener('success', resolve))))
+      opening.result.close()
+    }
+  })
+}

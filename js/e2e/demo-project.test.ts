@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import type { Browser, BrowserContextOptions, Locator } from 'playwright-core'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { launch, recordTexts, screenshot, screenshotFolder, troubles } from './browser.js'
+import { launch, recordTexts, screenshot, screenshotFolder, storedOnDevice, troubles } from './browser.js'
 import { DemoServer } from './server.js'
 
 let server: DemoServer
@@ -91,6 +91,7 @@ it('offline edits show at once, survive a reload, and arrive once', async () => 
   await note(bob).pressSequentially(' Yes.')
   await shows(bob.getByRole('status')).toBe('Offline, 1 waiting')
   await shows(part(bob, 'Note')).toContain('waiting')
+  await storedOnDevice(page)
   await page.reload()
   await shows(bob.locator('.pending')).toBe('Added offline')
   await counts(bob).toEqual(['2', '2', '1'])

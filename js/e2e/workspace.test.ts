@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, inject, it, onTestFailed, onTestFinished, vi } from 'vitest'
 import { expectFast } from '../test/settings.js'
-import { launch, screenshotFolder } from './browser.js'
+import { launch, screenshotFolder, storedOnDevice } from './browser.js'
 import { type Habits, PROXIES, startCorporateProxy } from './corporate-proxy.js'
 import { installApplication } from './locked.js'
 import { proxyTo, runNginx } from './nginx.js'
@@ -199,20 +199,6 @@ async function approveAndRestore(ann: Page, bob: Page): Promise<void> {
   await lookAt(bob, 'versions', [PHONE])
   await bob.keyboard.press('Escape')
   await bob.setViewportSize(DESKTOP)
-}
-
-/** Waits for the writes to IndexedDB that have begun: a read gets its turn after them. */
-async function storedOnDevice(page: Page): Promise<void> {
-  await page.evaluate(async () => {
-    for (const { name = '' } of await indexedDB.databases()) {
-      const opening = indexedDB.open(name)
-      await new Promise((resolve) => opening.addEventListener('success', resolve))
-      const stores = [...opening.result.objectStoreNames]
-      const counts = stores.map((store) => opening.result.transaction(store).objectStore(store).count())
-      await Promise.all(counts.map((count) => new Promise((resolve) => count.addEventListener('success', resolve))))
-      opening.result.close()
-    }
-  })
 }
 
 /**
