@@ -27,6 +27,7 @@ func (p *proofPlan) choice(c *compiler, includes *Query) (_ *plans.Choice[Query]
 			Probe:      p.probe(s, common),
 			Watch:      len(routing.watches),
 			Selective:  byOwnRows.Selective,
+			Narrowed:   byOwnRows.isNarrowed(),
 		}
 		plans.Of(made[s]).Proof.Grant = grants[s]
 		w, _ := routing.watch(s.source, p.facts[s.source])
@@ -40,7 +41,7 @@ func (p *proofPlan) choice(c *compiler, includes *Query) (_ *plans.Choice[Query]
 		grant.SameAnchors = s.parent == nil && every(anchors, s.determines)
 	}
 	filter := p.own.selection(rows, common)
-	return &plans.Choice[Query]{Own: p.own, Routing: &routing, Filter: filter, Narrowed: p.own.route.Selective}, nil
+	return &plans.Choice[Query]{Own: p.own, Routing: &routing, Filter: filter, Narrowed: p.own.route.isNarrowed()}, nil
 }
 
 func (p *proofPlan) parentOf(s *proofSource) *source {

@@ -149,7 +149,8 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 	for i := range s.table.Columns {
 		own[s.base+i] = i
 	}
-	where := q.restrict(w, facts, own)
+	restricted := q.restrict(w, facts, own)
+	where := restricted.withoutTautologies()
 	inner := &Query{Definition: Definition{Name: q.Definition.Name}, Table: s.table, where: where, dnf: disjunctiveForm(where), Filter: columnsOf(where, nil), Reads: s.reads, sparse: true}
 	inner.addSource(s.table).derived = s.derived
 	plans.Of(inner).Negated = s.negated
@@ -162,8 +163,34 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 	if timeless(where) && s.derived == nil {
 		plans.Of(inner).Implies = boundImplies
 	}
-	w.Query, w.Selective = inner, pinned(where, -1, false) || s.derived != nil
-	return w, bit(keyed) + bit(pinned(where, -1, true)) + bit(w.Selective)
+	w.Query, w.Selective = inner, pinned(restricted, -1, false) || s.derived != nil
+	return w, bit(keyed) + bit(w.isNarrowed()) + bit(w.Selective)
+}
+
+// isNarrowed reports whether an input or the actor narrows each branch of the watch's condition.
+func (w *Watch) isNarrowed() bool { return pinned(w.Query.where, -1, true) }
+
+// withoutTautologies returns a condition without the parts that always hold. A branch of a rule
+// becomes TRUE in the watch of each table that it says nothing about.
+func (n *node) withoutTautologies() *node {
+	if n.leaf() {
+		return n
+	}
+	var kids []*node
+	for _, kid := range n.kids {
+		kid = kid.withoutTautologies()
+		holds := kid.op == opConst && kid.arg.value == row.BoolValue(true)
+		switch {
+		case holds && n.op == opOr:
+			return kid
+		case !holds:
+			kids = append(kids, kid)
+		}
+	}
+	if n.op == opAnd {
+		return conjunction(kids)
+	}
+	return &node{op: opOr, kids: kids}
 }
 
 // columnsOf adds the columns that a condition without subqueries tests to a mask.
@@ -238,23 +265,26 @@ func (q *Query) restrict(w *Watch, facts []*node, known map[int]int) *node {
 
 // localLeaf rewrites a leaf for the table of a source. It returns nil if that is not possible.
 func (q *Query) localLeaf(s *source, f *node, known map[int]int) *node {
-	n := *f
-	n.guard = nil // it names the terms of the outer query
-	n.role = ""   // a watch is not read under the role
 	if f.sub != nil {
 		return nil
 	}
-	for _, col := range []*int{&n.col, &n.col2} {
-		if *col < 0 {
+	columns := [2]int{f.col, f.col2}
+	for i, col := range columns {
+		if col < 0 {
 			continue
 		}
-		local, ok := known[*col]
+		local, ok := known[col]
 		transfers := (f.op == opEq || f.op == opIn) && f.col2 < 0 && f.exact && !f.bare && !f.asKey
-		if !ok || q.terms[*col].source != s && !transfers {
+		if !ok || q.terms[col].source != s && !transfers {
 			return nil
 		}
-		*col = local
+		columns[i] = local
 	}
+	n := *f // Most facts are about other tables, and are not copied.
+	n.col = columns[0]
+	n.col2 = columns[1]
+	n.guard = nil // it names the terms of the outer query
+	n.role = ""   // a watch is not read under the role
 	return &n
 }
 

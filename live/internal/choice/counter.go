@@ -307,7 +307,7 @@ func (c *Counter) revocable(l logged) []row.Row {
 	switch {
 	case l.table == nil && c.narrowed && l.mayCount && c.changesRule(l.Old, l.New):
 		return []row.Row{l.Old}
-	case l.table == nil || !l.table.Selective:
+	case l.table == nil || !l.table.Narrowed:
 		return nil
 	case l.table.Negated && l.New != nil, !l.table.Negated && l.Old != nil:
 		return l.causes

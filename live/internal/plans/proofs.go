@@ -36,6 +36,8 @@ type Grant[N any] struct {
 	// list. Selective means that the actor or the input narrows them.
 	Watch     int
 	Selective bool
+	// Narrowed means that they do so in each branch of the rule, so that a row names its lists.
+	Narrowed bool
 	// Anchor means that the rows of this table name the lists which a new row can enter.
 	Anchor bool
 	// SameAnchors means that all rows of a probe have the same rows in the anchors.

@@ -26,8 +26,12 @@ func TestARowWhoseRemovalIsHeldIsRevokedAtOnce(t *testing.T) {
 		"behind a limit":        {"first", []string{move + "; INSERT INTO task VALUES (0, 1, 1)"}, hideTask1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onProjects(t, "proved", func(t *testing.T, l projects) {
-				if l.evaluated && c.query != "plain" {
+			ordinary := "proved"
+			if c.query == "total" {
+				ordinary = "own"
+			}
+			onProjects(t, ordinary, func(t *testing.T, l projects) {
+				if l.evaluated && c.query != "plain" || l.byTeam && c.query == "total" {
 					t.Skip("this result needs a read too, so nothing is held")
 				}
 				if name == "by its project" && !l.byTeam {
