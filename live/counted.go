@@ -8,8 +8,8 @@ import (
 	"github.com/tidewire/tidewire/live/query"
 )
 
-// This file has what a worker does for totals whose rule has proofs. Their [counter] only says which
-// rows may concern them, so each decides these by its actor's own rows.
+// This file has what a worker does for totals whose rule has proofs. Their [counter] only says
+// which rows may concern them, so each decides these by its actor's own rows.
 
 // answers returns what the counter has given to a job, in the order of the counts.
 func (j *job) answers() (all []*choice.Answer) {

@@ -24,8 +24,8 @@ type counter struct {
 
 	totals  *choice.Counter
 	touched []*Entry // those that have got a job in the present step
-	// overdue ends the wait of the totals that the next count may take rows from, and overdueRunning
-	// that for the running count. Either may be nil.
+	// overdue ends the wait of the totals that the next count may take rows from, and
+	// overdueRunning that for the running count. Either may be nil.
 	overdue, overdueRunning *time.Timer
 }
 

@@ -62,8 +62,8 @@
 // An entry of a query with group or values adds and removes changed rows from its totals. Where the
 // feed sends only the key of an old row, an index of the table that all entries share restores the
 // rest, within a memory bound. Loading it takes one snapshot beside those of [Options.Reads], which
-// [Stats] does not count. If the rule of totals has proofs, one read finds those of the changed rows
-// for all entries of the query.
+// [Stats] does not count. If the rule of totals has proofs, one read finds those of the changed
+// rows for all entries of the query.
 //
 // # Reading
 //

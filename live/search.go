@@ -12,8 +12,8 @@ import (
 )
 
 // Only the database knows whether a changed row matches a search, and most rows match few of those
-// that are open. So before a [dependent] entry is read again for such a row, a fetch asks about that
-// row alone, for all entries that wait. A row that does not match leaves the result in memory.
+// that are open. So before a [dependent] entry is read again for such a row, a fetch asks about
+// that row alone, for all entries that wait. A row that does not match leaves the result in memory.
 //
 // The answer is about the stored row, which may be newer than the job. As after any fetch, the
 // entry applies it together with all the jobs up to that snapshot, so the newer version decides.
@@ -71,8 +71,8 @@ func (j *job) noteSearched(rows searchedRows) {
 	}
 }
 
-// search finds the verdicts for the fetches of one query. It returns the fence of their snapshot, or
-// nil if they ask about nothing.
+// search finds the verdicts for the fetches of one query. It returns the fence of their snapshot,
+// or nil if they ask about nothing.
 func (r *reads) search(ctx context.Context, all []*reading) (fence feed.Fence, err error) {
 	var asked []*searchedRow
 	var bounds []*query.Bound

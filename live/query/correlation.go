@@ -7,8 +7,8 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// PostgreSQL cannot join a subquery that stands in an OR. It either runs it for each row, or runs it
-// once and hashes all its rows, and it chooses as if the outer statement had no limit. For
+// PostgreSQL cannot join a subquery that stands in an OR. It either runs it for each row, or runs
+// it once and hashes all its rows, and it chooses as if the outer statement had no limit. For
 //
 //	… OR EXISTS (SELECT 1 FROM ancestors a WHERE a.page = pages.parent AND …)
 //	ORDER BY created DESC LIMIT 20

@@ -49,8 +49,8 @@ type Count struct {
 	probes map[probeID]*probe
 	asked  []probeID // the probes that are yet to be read
 	found  map[row.Value]row.Row
-	// probing means that the last read had probes, which may have missed rows that later changes had
-	// taken away. escaped has the keys of those rows.
+	// probing means that the last read had probes, which may have missed rows that later changes
+	// had taken away. escaped has the keys of those rows.
 	probing bool
 	escaped map[row.Value]bool
 	proofs  proofRows

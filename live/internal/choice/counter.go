@@ -75,10 +75,12 @@ type Answer struct {
 	Ready  <-chan struct{}
 }
 
-// Delta is a row of the counted table before and after the transactions of a count. Totals share it.
+// Delta is a row of the counted table before and after the transactions of a count. Totals share
+// it.
 type Delta struct {
 	Old, New Version
-	// MayRevoke means that the row still exists, and that something which its rule reads has changed.
+	// MayRevoke means that the row still exists, and that something which its rule reads has
+	// changed.
 	MayRevoke bool
 }
 
@@ -301,8 +303,8 @@ func (c *Counter) answerOf(count *Count, t *Total) *Answer {
 	return count.answers[t]
 }
 
-// revocable returns the versions of a changed row by which totals may have lost access, if they name
-// their totals without a read.
+// revocable returns the versions of a changed row by which totals may have lost access, if they
+// name their totals without a read.
 func (c *Counter) revocable(l logged) []row.Row {
 	switch {
 	case l.table == nil && c.narrowed && l.mayCount && c.changesRule(l.Old, l.New):
@@ -315,7 +317,8 @@ func (c *Counter) revocable(l logged) []row.Row {
 	return nil
 }
 
-// changesRule reports whether two versions of a counted row exist and differ in what the rule reads.
+// changesRule reports whether two versions of a counted row exist and differ in what the rule
+// reads.
 func (c *Counter) changesRule(old, now row.Row) bool {
 	return old != nil && now != nil && slices.ContainsFunc(c.ruled, func(i int) bool { return old[i] != now[i] })
 }
@@ -334,7 +337,8 @@ func (c *Counter) Endangered() []*Total {
 	return slices.Collect(maps.Keys(all))
 }
 
-// forEachConcerned calls f for the totals to which a row may matter. A nil table is the counted one.
+// forEachConcerned calls f for the totals to which a row may matter. A nil table is the counted
+// one.
 func (c *Counter) forEachConcerned(table *proofTable, r row.Row, f func(*Total)) {
 	if table == nil {
 		c.forEachMatching(r, f)

@@ -16,7 +16,8 @@ type proofID struct {
 	link  row.Value
 }
 
-// idOf returns the proof for a row of its table, or for a parent. linked is false if a link is NULL.
+// idOf returns the proof for a row of its table, or for a parent. linked is false if a link is
+// NULL.
 func idOf(n *query.Nested, r row.Row, column func(query.Link) int) (id proofID, linked bool) {
 	values := make(row.Row, len(n.Query.Table.Columns))
 	keyer := row.Table{Columns: n.Query.Table.Columns}
@@ -124,8 +125,8 @@ func (p *past) counted(key row.Value, otherwise row.Row) row.Row {
 	return otherwise
 }
 
-// prove returns a counted row with its proofs. If one has too many rows or is yet to be read, none of
-// them is complete, since it may lead to further rows of the others.
+// prove returns a counted row with its proofs. If one has too many rows or is yet to be read, none
+// of them is complete, since it may lead to further rows of the others.
 func (p *past) prove(r row.Row) Version {
 	e := &plans.Evidence{Sources: make([]plans.ProofRows, p.proofs.sources)}
 	complete := p.gather(e, p.proofs.q, r)

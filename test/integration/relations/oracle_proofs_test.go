@@ -13,9 +13,9 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// This is [TestEachFrameIsAStateThatItsActorMaySee] for the rules of a [tenant], with lists, totals,
-// a search and row guards. Fetches, the feed and the workers are delayed in turn, and revoked rows
-// must leave while no read returns.
+// This is [TestEachFrameIsAStateThatItsActorMaySee] for the rules of a [tenant], with lists,
+// totals, a search and row guards. Fetches, the feed and the workers are delayed in turn, and
+// revoked rows must leave while no read returns.
 func TestEachFrameIsAStateUnderProofs(t *testing.T) {
 	runTrials(t, []string{"sqlite", "postgres", "translated"}, func(tr *trial, seed uint64, rounds int) {
 		tn := newTenant(testenv.NewRand(seed, 3), tr.db.Engine())

@@ -13,8 +13,8 @@ import (
 )
 
 // In a tree test, organization 1 has the root pages 1 and 2, and organization 2 has page 3. The
-// people 1 to 4 have a share of page 1, and person 5 one of page 3. The pages 10r to 10r+4 are below
-// page r. Page p has the tasks 10p, which is open, and 10p+1.
+// people 1 to 4 have a share of page 1, and person 5 one of page 3. The pages 10r to 10r+4 are
+// below page r. Page p has the tasks 10p, which is open, and 10p+1.
 const treeDDL = `
 	CREATE TABLE page (id integer PRIMARY KEY, org integer, parent integer, title text, trashed integer);
 	CREATE TABLE ancestor (page integer REFERENCES page, above integer, PRIMARY KEY (above, page));
@@ -270,7 +270,8 @@ func TestRankedSearchIsReadOnlyForRowsThatMatchIt(t *testing.T) {
 			for _, en := range searches {
 				found = append(found, idsOf(en))
 			}
-			// The changed row may need its proof. A search reads its user's shares, its rows and theirs.
+			// The changed row may need its proof. A search reads its user's shares, its rows and
+			// theirs.
 			if strings.Join(found, " ") != step.want || got.statements > 1+3*step.reads {
 				t.Errorf("%s took %+v, and leaves %q", step.sql, got, found)
 			}
