@@ -12,11 +12,13 @@ import (
 // which rows may concern them, so each decides these by its actor's own rows.
 
 // answers returns what the counter has given to a job, in the order of the counts.
-func (j *job) answers() (all []*choice.Answer) {
-	for _, h := range append([]hit{j.hit}, j.more...) {
-		if h.kind == hitCounted {
-			all = append(all, h.answer)
-		}
+func (j *job) answers() []*choice.Answer {
+	if j.hit.kind != hitCounted {
+		return nil
+	}
+	all := []*choice.Answer{j.hit.answer}
+	for _, h := range j.more {
+		all = append(all, h.answer)
 	}
 	return all
 }
