@@ -87,10 +87,11 @@ const (
 	// customPlans is how often PostgreSQL plans a prepared statement for its arguments before it
 	// considers a generic plan.
 	customPlans = 5
-	// defaultSlowPlanMargin is how much longer than usual a run may take without being slow.
-	defaultSlowPlanMargin = 10 * time.Millisecond
+	// defaultSlowPlanMargin is how much longer than usual a run may take without being slow. It
+	// covers the delays of a busy machine.
+	defaultSlowPlanMargin = 20 * time.Millisecond
 	// slowPlanFactor is how many times the duration of a slow run is then spent on usual ones.
-	slowPlanFactor = 4
+	slowPlanFactor = 2
 )
 
 // planGuard bounds the time that a read loses to its generic plan.
@@ -98,10 +99,10 @@ const (
 // PostgreSQL chooses that plan by estimates for average arguments, and keeps it however badly it
 // suits a tenant that is a hundred times larger. So after a run that was much slower than those
 // with custom plans, the statement is sent unprepared for a while. For example, if it usually takes
-// 1 ms and once takes 100 ms, its next 400 runs are planned for their arguments.
+// 1 ms and once takes 100 ms, its next 200 runs are planned for their arguments.
 type planGuard struct {
 	runs     int           // as a prepared statement
-	usual    time.Duration // of the quickest run with a custom plan, planning included
+	usual    time.Duration // the mean of the runs with custom plans, planning included
 	bypasses int           // how many of the next runs are unprepared
 }
 
@@ -114,16 +115,13 @@ func (g *planGuard) bypass() bool {
 	return true
 }
 
-// record notes how long a run of the prepared statement took. It is slow if that exceeds the usual
-// time by more than margin.
+// record notes how long a run of the prepared statement took for each of its inputs. It is slow if
+// that exceeds the usual time by more than margin.
 func (g *planGuard) record(took, margin time.Duration) {
 	g.runs++
-	switch {
-	case g.runs == 1:
-		g.usual = took
-	case g.runs <= customPlans:
-		g.usual = min(g.usual, took)
-	case took > g.usual+margin:
+	if g.runs <= customPlans {
+		g.usual += took / customPlans
+	} else if took > g.usual+margin {
 		g.bypasses = int(slowPlanFactor * took / max(g.usual, time.Microsecond))
 	}
 }

@@ -32,7 +32,8 @@ func (d *Database) mayPrepare(work lanes.Work) bool {
 }
 
 // rows runs a statement and calls f with the values of each row, which are valid until f returns.
-func (s *snapshot) rows(ctx context.Context, sql string, args [][]byte, f func(values [][]byte) error) error {
+// inputs is the number of results that the statement reads.
+func (s *snapshot) rows(ctx context.Context, sql string, args [][]byte, inputs int, f func(values [][]byte) error) error {
 	c := call{key: preparedKey{sql: labeled(ctx, sql)}, args: args}
 	// Under an actor's role, a plan could keep a value that a policy has computed for that actor.
 	if !s.prepares || s.actors.phase == asActor {
@@ -47,7 +48,7 @@ func (s *snapshot) rows(ctx context.Context, sql string, args [][]byte, f func(v
 	began := time.Now()
 	err := pipe.exchange(ctx, []call{c}, func(reader *pgconn.ResultReader) error { return eachRow(reader, f) })
 	if used := pipe.cache.byKey[c.key]; used != nil {
-		used.plan.record(time.Since(began), s.d.slowPlanMargin)
+		used.plan.record(time.Since(began)/time.Duration(inputs), s.d.slowPlanMargin)
 	}
 	if known != nil && mayBeOutdated(err) {
 		s.outdated = true

@@ -254,7 +254,7 @@ func TestPlanGuard(t *testing.T) {
 		"a generic plan that is quicker":   {[]time.Duration{3, 2, 2, 2, 2, 1}, 0},
 		"a slow run with a custom plan":    {[]time.Duration{1, 1, 1, 1, 100}, 0},
 		"a statement that is always slow":  {[]time.Duration{100, 100, 100, 100, 100, 105}, 0},
-		"a generic plan and a huge tenant": {[]time.Duration{9, 1, 1, 50, 1, 100}, 400},
+		"a generic plan and a huge tenant": {[]time.Duration{6, 1, 1, 1, 1, 100}, 100},
 	} {
 		var guard planGuard
 		for _, took := range c.milliseconds {
