@@ -141,6 +141,26 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 	return nil
 }
 
+// isCurrent reports whether the database still gives all answers that a template was compiled with.
+// def is the present description of its table. A template with handwritten SQL is never current.
+func (d *declarations) isCurrent(ctx context.Context, tp *template, def *row.Table) bool {
+	p := tp.plan.Load()
+	if p == nil || p.hasStatements() || p.q.Table != def {
+		return false
+	}
+	for name, was := range p.catalog.tables {
+		if now, err := d.db.Table(ctx, name); err != nil || now != was {
+			return false
+		}
+	}
+	for name, was := range p.catalog.foreignKeys {
+		if now, err := foreignKeys(ctx, d.db, name); err != nil || !reflect.DeepEqual(now, was) {
+			return false
+		}
+	}
+	return true
+}
+
 // hasStatements reports whether a plan has handwritten SQL, of its own or in a set.
 func (p *plan) hasStatements() bool { return p.catalog != nil && len(p.catalog.analyses) > 0 }
 

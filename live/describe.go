@@ -102,7 +102,11 @@ func (e *Engine) check(ctx context.Context, t *table) error {
 	case err != nil:
 		return err
 	}
-	if err := e.declared.resolve(ctx, def, t.dependentTemplates()...); err != nil {
+	templates := t.dependentTemplates()
+	if !isClosed(e.following) { // Run has just compiled them, and usually nothing has changed since.
+		templates = slices.DeleteFunc(templates, func(tp *template) bool { return e.declared.isCurrent(ctx, tp, def) })
+	}
+	if err := e.declared.resolve(ctx, def, templates...); err != nil {
 		return err
 	}
 	e.replan(t, def)

@@ -230,3 +230,33 @@ func TestFenceKnowsWhetherTheFeedHasPassedIt(t *testing.T) {
 		t.Errorf("Probe = %v, or the fence is not delivered after it", err)
 	}
 }
+
+// migrating is a database that runs a migration just before its feed begins.
+type migrating struct {
+	feed.Database
+	migrate func()
+}
+
+func (d migrating) Run(ctx context.Context, sink feed.Sink) error {
+	d.migrate()
+	return d.Database.Run(ctx, sink)
+}
+
+func TestMigrationOfAnInnerTableBeforeTheFeedBeginsIsNoticed(t *testing.T) {
+	t.Parallel()
+	e := prepare(t, chatSchema)
+	migrate := func() {
+		if _, err := e.sql.Exec(t.Context(), "ALTER TABLE member ADD role text"); err != nil {
+			t.Error(err)
+		}
+	}
+	engine, openResult := openChat(t, migrating{e.db, migrate})
+	openResult("plain")
+	q, err := engine.Compiled(t.Context(), "joined")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if member := q.InnerTables()[0]; member.Column("role") < 0 {
+		t.Errorf("the query is compiled for the columns %v, want role among them", member.Columns)
+	}
+}
