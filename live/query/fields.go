@@ -10,14 +10,14 @@ import (
 
 // planFields notes the members of the query's rows as JSON objects, in both of their orders.
 func (q *Query) planFields() {
+	units := map[string][]uint16{}
 	field := func(name string, column, include int) plans.Field {
+		units[name] = utf16.Encode([]rune(name))
 		quoted := row.AppendJSON(nil, row.Type{Kind: row.Text}, row.TextValue(name))
 		return plans.Field{Name: name, Quoted: quoted, Column: column, Include: include}
 	}
-	byName := func(a, b plans.Field) int {
-		return slices.Compare(utf16.Encode([]rune(a.Name)), utf16.Encode([]rune(b.Name)))
-	}
-	var fields []plans.Field
+	byName := func(a, b plans.Field) int { return slices.Compare(units[a.Name], units[b.Name]) }
+	fields := make([]plans.Field, 0, len(q.Columns)+len(q.Nested))
 	for _, column := range q.Columns {
 		fields = append(fields, field(q.Table.Columns[column].Name, column, -1))
 	}
@@ -25,6 +25,11 @@ func (q *Query) planFields() {
 	for i, n := range q.Nested {
 		fields = append(fields, field(n.Name, -1, i))
 	}
+	canonical := fields
+	if len(q.Nested) > 0 {
+		canonical = slices.Clone(fields)
+		slices.SortFunc(canonical, byName)
+	}
 	plans.Of(q).Fields = fields
-	plans.Of(q).CanonicalFields = slices.SortedFunc(slices.Values(fields), byName)
+	plans.Of(q).CanonicalFields = canonical
 }

@@ -362,9 +362,12 @@ type field struct {
 func NewProjection(t *Table, columns []int) *Projection {
 	p := &Projection{}
 	sorted := slices.Clone(columns)
-	slices.SortFunc(sorted, func(a, b int) int {
-		return slices.Compare(utf16.Encode([]rune(t.Columns[a].Name)), utf16.Encode([]rune(t.Columns[b].Name)))
-	})
+	names := make([][]uint16, len(t.Columns))
+	for _, c := range columns {
+		names[c] = utf16.Encode([]rune(t.Columns[c].Name))
+	}
+	slices.SortFunc(sorted, func(a, b int) int { return slices.Compare(names[a], names[b]) })
+	p.fields = slices.Grow(p.fields, len(sorted))
 	for _, c := range slices.Compact(sorted) {
 		col := t.Columns[c]
 		p.fields = append(p.fields, field{c, col.Type, append(appendString(nil, col.Name), ':')})

@@ -111,7 +111,13 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 			return info, err
 		}
 	}
+	compiled := map[[3]string]*query.Query{}
 	compile := func(where, rule, visible string) (q *query.Query) {
+		conditions := [3]string{where, rule, visible}
+		// A strict write tells by the identity of a query whether that locks inner rows.
+		if same := compiled[conditions]; same != nil && !w.entity.Strict {
+			return same
+		}
 		if err == nil {
 			def := query.Definition{
 				Name: w.name, Where: where, Visible: rule, EntityVisible: visible, Columns: w.entity.Columns, SkipDropped: w.entity.SkipDropped,
@@ -119,6 +125,7 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 			}
 			plans.Of(&def).Generated = true
 			q, err = query.CompileWith(def, p.table, catalog)
+			compiled[conditions] = q
 		}
 		return q
 	}

@@ -24,6 +24,9 @@ func viewsOf(cfg config.Config, entity string) (views []view) {
 	addIncludes = func(parent view, includes map[string]config.Include) {
 		for _, name := range slices.Sorted(maps.Keys(includes)) {
 			inc := includes[name]
+			if cmp.Or(inc.One, inc.Many) != entity && !includesEntity(inc.Include, entity) {
+				continue
+			}
 			where := fmt.Sprintf("(%s\n) AND (%s\n)", cmp.Or(parent.where, "TRUE"), cmp.Or(inc.Where, "TRUE"))
 			v := view{query: parent.query, columns: inc.Columns, where: where, included: true}
 			if cmp.Or(inc.One, inc.Many) == entity {
@@ -36,10 +39,13 @@ func viewsOf(cfg config.Config, entity string) (views []view) {
 		if q.Entity != entity && !includesEntity(q.Include, entity) {
 			continue
 		}
-		def := q.Definition()
-		v := view{query: q, columns: def.Exposed(), where: q.Where}
-		if q.Entity == entity && (!def.Derived() || len(def.Group) > 0) {
-			views = append(views, v)
+		v := view{query: q, where: q.Where}
+		if q.Entity == entity {
+			def := q.Definition()
+			v.columns = def.Exposed()
+			if !def.Derived() || len(def.Group) > 0 {
+				views = append(views, v)
+			}
 		}
 		addIncludes(v, q.Include)
 	}

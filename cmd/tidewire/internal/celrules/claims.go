@@ -18,7 +18,7 @@ func ClaimsRead(expressions ...string) []string {
 		if text == "" {
 			continue
 		}
-		env, err := actorEnv()
+		env, err := parserEnv()
 		if err != nil {
 			return nil
 		}

@@ -1,7 +1,6 @@
 package celrules
 
 import (
-	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
@@ -15,7 +14,7 @@ func ColumnsRead(policy string) []string { return fieldsRead("row", policy) }
 func InputsRead(guard string) []string { return fieldsRead("input", guard) }
 
 func fieldsRead(variable, expression string) []string {
-	env, err := actorEnv(cel.Variable(variable, cel.DynType))
+	env, err := parserEnv()
 	if err != nil {
 		return nil
 	}

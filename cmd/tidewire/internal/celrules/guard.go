@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
@@ -49,6 +50,10 @@ func actorEnv(more ...cel.EnvOption) (*cel.Env, error) {
 		cel.ParserExpressionSizeLimit(guardBytes),
 	}, more...)...)
 }
+
+// parserEnv returns one environment for all expressions that are only parsed. Making one takes much
+// longer than parsing a guard.
+var parserEnv = sync.OnceValues(func() (*cel.Env, error) { return actorEnv() })
 
 // GuardEnv returns the CEL environment of guards.
 func GuardEnv() (*cel.Env, error) {

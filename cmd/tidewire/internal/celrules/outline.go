@@ -15,7 +15,7 @@ import (
 // keeps AND, OR, names and constants, and writes any other operation as "?" before its operands.
 // It returns nil for an expression that is empty or invalid.
 func Outline(text string) []string {
-	env, err := actorEnv()
+	env, err := parserEnv()
 	if err != nil {
 		return nil
 	}

@@ -317,7 +317,7 @@ func declareQuery(ctx context.Context, env guards, node *tidewire.Node, db feed.
 		*exposure.GuardInputsOf(&def) = guardInputs(q.Guard)
 		err = node.Query(tidewire.Query{Definition: def, Entity: q.Entity, Guard: guard, Policy: policy, PolicyClaims: policyClaims})
 	}
-	if err == nil && whole != nil { // the entity's condition is part of the query's
+	if err == nil && whole != nil && whole.Definition.Visible != "" { // the entity's condition is part of the query's
 		d.EntityVisible = whole.Definition.Visible
 		full, err = query.CompileWith(d, table, catalog)
 		if err != nil {
