@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -164,4 +166,56 @@ func TestTimeLimitIsNoOutage(t *testing.T) {
 	}
 	out, _, _ := tw(t, nil, "doctor", "-c", path, "--timeout", "1ns")
 	wantInText(t, out, "the time limit of 1ns was reached")
+}
+
+// largeProject writes the configuration of a large schema, which is reached through a proxy with
+// some hooks. Its first query gets the finding [lastFinding].
+func largeProject(t *testing.T, tables int, hooks func() testenv.Hooks) (config string) {
+	t.Helper()
+	database := testenv.NewServer(t, "max_locks_per_transaction=256").URL
+	roleFlags := createLargeSchema(t, database, tables)
+	if hooks != nil {
+		database = testenv.NewProxy(t, database, testenv.ProxyOptions{Watch: hooks}).URL
+	}
+	config, _ = initProject(t, append(roleFlags, "--database", database)...)
+	reread := "queries:\n  - {name: matching, entity: org, guard: *guard, where: lower(name) = $name}\n"
+	if err := os.WriteFile(config, []byte(strings.Replace(fileText(config), "queries:\n", reread, 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return config
+}
+
+// lastFinding is in the log of a [largeProject] once the server has checked the database.
+const lastFinding = "code=QUERY_REREAD"
+
+// hasChecked reports whether the debug log of a [largeProject] shows the end of all checks.
+func hasChecked(log string) bool {
+	ofDatabase := strings.Contains(log, lastFinding) || strings.Contains(log, "code="+checks.CodeIncomplete)
+	return ofDatabase && strings.Contains(log, "checked the declared mutations")
+}
+
+// Each part of a starting server describes all tables together. So it takes fewer such statements
+// than there are tables, although each table has a query and three mutations.
+func TestServerDescribesNoTableByItself(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	const tables = 23
+	var statements atomic.Int64
+	config := largeProject(t, tables, func() testenv.Hooks {
+		describes := false
+		return testenv.Hooks{ToClient: testenv.PostgresMessages(func(kind byte, body []byte) {
+			describes = describes || bytes.Contains(body, []byte(`"uniqueIndex"`))
+			if kind == testenv.CommandComplete && describes {
+				statements.Add(1)
+				describes = false
+			}
+		})}
+	})
+	statements.Store(0)
+	server := start(t, env{"TIDEWIRE_LOG_LEVEL": "debug", "TIDEWIRE_TIMING_DRAIN_WINDOW": "0s"}, "serve", "-c", config, "--addr", "127.0.0.1:0")
+	server.wait("listening on")
+	testenv.Eventually(t, "the server has made its checks", func() bool { return hasChecked(server.stderr.String()) })
+	if n := statements.Load(); n == 0 || n >= tables {
+		t.Errorf("%d statements have described tables, want 1 to %d", n, tables-1)
+	}
 }

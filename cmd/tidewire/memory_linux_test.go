@@ -6,8 +6,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"regexp"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -76,6 +74,6 @@ func peakOfRefusal(t *testing.T, config, query string) (mib int) {
 	if status, body := readQuery(t, server, query, "{}", "{}"); status != http.StatusRequestEntityTooLarge {
 		t.Fatalf("%s = %d %.300s, want RESULT_TOO_LARGE", query, status, body)
 	}
-	status := orPanic(os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid)))
-	return orPanic(strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]))) >> 10
+	_, mib = usageOf(cmd.Process.Pid)
+	return mib
 }

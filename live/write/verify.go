@@ -22,7 +22,7 @@ func (w *Write) Verify(ctx context.Context) error {
 			return err
 		}
 	}
-	db, ok := w.db.(checker)
+	db, ok := feed.As[checker](w.db)
 	p := w.plan.Load()
 	if !ok || p == nil { // Prepare checks the statements of Definition.SQL
 		return nil

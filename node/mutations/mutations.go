@@ -18,7 +18,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -198,6 +197,29 @@ func New(c Config) *Mutations {
 	return ms
 }
 
+// newDeclared returns a mutation together with its write, condition and input rules.
+func (ms *Mutations) newDeclared(m Mutation) (*declared, error) {
+	require, err := ms.requirement(m)
+	if err != nil {
+		return nil, &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
+	}
+	input, err := inputs.Compile(m.Input)
+	if err != nil {
+		return nil, wire.Errorf(wire.CodeConfigInvalid, "mutation %q: %v", m.Name, err)
+	}
+	if require != nil {
+		*inputs.RulesOf(require) = input
+	}
+	var w *write.Write
+	if m.Write != nil {
+		if m.Run, w, err = ms.write(m, require); err != nil {
+			return nil, &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
+		}
+		exposure.ResponderOf(w).Input = input
+	}
+	return &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w, require: require, input: input}, nil
+}
+
 // Declare declares a mutation, before or during Run.
 func (ms *Mutations) Declare(m Mutation) error {
 	names := append([]string{m.Name}, m.Aliases...)
@@ -206,24 +228,11 @@ func (ms *Mutations) Declare(m Mutation) error {
 			return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: a name has 1 to %d bytes", name, wire.MaxIDBytes)
 		}
 	}
-	require, err := ms.requirement(m)
+	d, err := ms.newDeclared(m)
 	if err != nil {
-		return &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
+		return err
 	}
-	input, err := inputs.Compile(m.Input)
-	if err != nil {
-		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: %v", m.Name, err)
-	}
-	if require != nil {
-		*inputs.RulesOf(require) = input
-	}
-	var w *write.Write
-	if m.Write != nil {
-		if m.Run, w, err = ms.write(m, require); err != nil {
-			return &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
-		}
-		exposure.ResponderOf(w).Input = input
-	}
+	m = d.Mutation
 	if m.Run == nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: there is nothing to run", m.Name)
 	}
@@ -244,7 +253,6 @@ func (ms *Mutations) Declare(m Mutation) error {
 		}
 	}
 	ms.claims = slices.Compact(slices.Sorted(slices.Values(append(reads, ms.claims...))))
-	d := &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w, require: require, input: input}
 	for _, name := range names {
 		ms.byName[name] = d
 	}
@@ -402,30 +410,6 @@ func (ms *Mutations) Run(ctx context.Context) error {
 			ms.forget(ctx, store)
 		}
 	}
-}
-
-// check compiles the declared writes. A database that is away is no fault of theirs.
-func (ms *Mutations) check(ctx context.Context) error {
-	ms.mu.RLock()
-	all, shown := slices.Collect(maps.Values(ms.byName)), ms.shown
-	ms.mu.RUnlock()
-	for _, d := range all {
-		err := d.prepare(ctx)
-		if err == nil && d.write != nil {
-			err = exposure.ResponderOf(d.write).CheckWhere(ctx, shown)
-		}
-		for _, wrong := range []error{query.ErrDefinition, feed.ErrNoTable, feed.ErrTableUnfit, feed.ErrStatement} {
-			if errors.Is(err, wrong) {
-				return err
-			}
-		}
-		if d.write != nil {
-			for _, mistake := range d.write.Lint() {
-				ms.Logger.Warn("mutation may be declared incorrectly", "mutation", d.Name, "reason", mistake)
-			}
-		}
-	}
-	return nil
 }
 
 func (ms *Mutations) forget(ctx context.Context, store mutation.Store) {

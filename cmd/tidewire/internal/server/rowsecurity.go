@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
@@ -65,6 +66,8 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 		return nil, nil
 	}
 	blocked := map[string]error{}
+	described := describedDatabase{Database: db, prefetched: Prefetch(ctx, db, cfg)}
+	lackingRole := sync.OnceValue(func() map[string]bool { return entitiesLackingRole(node) })
 	for _, m := range d.Mutations {
 		if why := whyUndecidable(ctx, node, db, m.Mutation); why != nil {
 			blocked[m.Name] = why
@@ -73,7 +76,7 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 		if m.Write == nil || len(m.SQL) > 0 {
 			continue
 		}
-		w, err := write.NewSteps(m.Name, *m.Definition(), d.entity, db)
+		w, err := write.NewSteps(m.Name, *m.Definition(), d.entity, described)
 		if err != nil {
 			return nil, err
 		}
@@ -83,7 +86,7 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 			blocked[m.Name] = unavailable.Err
 		} else if err != nil {
 			return nil, err
-		} else if missing := missingGrant(ctx, node, w, m.PlainWrites()); missing != nil {
+		} else if missing := missingGrant(ctx, lackingRole(), w, m.PlainWrites()); missing != nil {
 			blocked[m.Name] = missing
 		} else if columns := exposure.ResponderOf(w).HiddenByPolicy(ctx); columns != nil {
 			blocked[m.Name] = HiddenByPolicy(strings.Join(columns, ", "))
@@ -116,15 +119,20 @@ func whyUndecidable(ctx context.Context, node *tidewire.Node, db feed.Database, 
 	return err
 }
 
-// missingGrant returns the grant that a prepared write of entities may have to wait for, or nil.
-func missingGrant(ctx context.Context, node *tidewire.Node, w *write.Write, plain []config.Mutation) *rlsplan.MissingGrant {
+// entitiesLackingRole returns the entities whose plans have a finding about the client role.
+func entitiesLackingRole(node *tidewire.Node) map[string]bool {
 	aboutRole := func(f live.RowSecurityFinding) bool { return f.Code == rlsplan.CodeRole }
-	lacksRole := func(p live.RowSecurityPlan) bool {
-		written := slices.ContainsFunc(plain, func(m config.Mutation) bool { return m.Entity == p.Entity })
-		return written && slices.ContainsFunc(p.Findings, aboutRole)
+	entities := map[string]bool{}
+	for _, p := range node.RowSecurityPlans() {
+		entities[p.Entity] = slices.ContainsFunc(p.Findings, aboutRole)
 	}
+	return entities
+}
+
+// missingGrant returns the grant that a prepared write of entities may have to wait for, or nil.
+func missingGrant(ctx context.Context, lackingRole map[string]bool, w *write.Write, plain []config.Mutation) *rlsplan.MissingGrant {
 	// Verify asks the database, which is slow for hundreds of mutations.
-	if !slices.ContainsFunc(node.RowSecurityPlans(), lacksRole) {
+	if !slices.ContainsFunc(plain, func(m config.Mutation) bool { return lackingRole[m.Entity] }) {
 		return nil
 	}
 	missing, _ := errors.AsType[*rlsplan.MissingGrant](w.Verify(ctx))
