@@ -150,7 +150,7 @@ func (c *chooser) Row(change choice.Change, lists []*choice.List) {
 
 // Cut implements [choice.Receiver].
 func (c *chooser) Cut(last row.Row, lists []*choice.List) {
-	h := hit{kind: hitCut, refill: &refill{after: last}}
+	h := hit{kind: hitCut, rareHit: &rareHit{refill: &refill{after: last}}}
 	for _, l := range lists {
 		c.touch(entryOf(l), h)
 	}

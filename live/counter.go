@@ -130,7 +130,7 @@ func (c *counter) startTimerLocked() {
 
 // Expect implements [choice.TotalReceiver].
 func (c *counter) Expect(t *choice.Total, a *choice.Answer) {
-	en, h := t.Owner.(*dependent).en, hit{kind: hitCounted, answer: a}
+	en, h := t.Owner.(*dependent).en, hit{kind: hitCounted, rareHit: &rareHit{answer: a}}
 	if en.touched {
 		en.more = append(en.more, h)
 		return

@@ -222,10 +222,10 @@ func (d *delegates) concernedBy(tx *feed.Tx) (all []concerned) {
 				continue
 			}
 			if byTies == hitTied {
-				all = append(all, concerned{en, p.table, hit{kind: hitTied, tied: tied}, false})
+				all = append(all, concerned{en, p.table, hit{kind: hitTied, rareHit: &rareHit{tied: tied}}, false})
 			}
 			if related {
-				all = append(all, concerned{en, p.table, hit{kind: hitRelated, tied: tied}, false})
+				all = append(all, concerned{en, p.table, hit{kind: hitRelated, rareHit: &rareHit{tied: tied}}, false})
 			}
 		}
 	}

@@ -30,11 +30,16 @@ type hit struct {
 	unmoved  bool // the change cannot bring the row into the window
 	inserted bool // the change is an insert
 	search   searchVerdict
-	img      *image         // for hitGone, the key with the new row, which is nil after a delete
-	includes *nest.Update   // of hitIncludes
-	refill   *refill        // of hitRefill and hitCut
-	tied     *tiedValues    // of hitTied
-	answer   *choice.Answer // of hitCounted
+	img      *image       // for hitGone, the key with the new row, which is nil after a delete
+	includes *nest.Update // of hitIncludes
+	*rareHit              // nil unless the kind has one of its fields
+}
+
+// rareHit has the parts of a hit that few kinds need. Each entry has room for two hits.
+type rareHit struct {
+	refill *refill        // of hitRefill and hitCut
+	tied   *tiedValues    // of hitTied and hitRelated
+	answer *choice.Answer // of hitCounted
 }
 
 func (h hit) mayAdd() bool { return h.kind == hitPut || h.kind == hitPartial }

@@ -106,7 +106,7 @@ func (c *cut) queueRefill(rd *reading) {
 		return
 	}
 	m := matcher{t: t}
-	m.touch(en, hit{kind: hitRefill, refill: rd.refill})
+	m.touch(en, hit{kind: hitRefill, rareHit: &rareHit{refill: rd.refill}})
 	for _, r := range rd.refill.rows {
 		m.touch(en, hit{kind: hitPut, img: rd.plan.imageOfRead(r)})
 	}

@@ -11,11 +11,14 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/timing"
 )
 
-// onPostgreSQL runs a test with hand-written rules and with policies, behind a meter.
+// onPostgreSQL runs a test with hand-written rules and with policies, behind a meter. The node
+// does not look for migrations meanwhile, which would add round trips to a slow run.
 func onPostgreSQL(t *testing.T, f func(t *testing.T, w *world, meter *testenv.Meter)) {
-	t.Parallel()
+	testenv.Extend(t, timing.Checks)
+	testenv.Extend(t, timing.WriteRules)
 	for _, kind := range []string{onPostgres, onPolicies} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
