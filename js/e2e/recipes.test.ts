@@ -545,7 +545,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
 
   it('has no rule that grows with the tenant, apart from the one that reads the clock', () => {
     const recipes = blocks('yaml').filter((code) => !code.includes('expires_at > $now'))
-    const total = 'queries:\n  - {name: allComments, entity: comment, values: {n: count(*)}, guard: authenticated}'
+    const total = 'queries:\n  - {name: allComments, sql: SELECT count(*) AS n FROM comments, guard: authenticated}'
     const { output } = examine(['doctor', '--verbose'], app.databaseUrl, [...recipes, total])
     const findings = output.split(/\n(?=\S)/).filter((finding) => finding.includes('RULE_GROWS_WITH_TENANT'))
     expect(findings, output).toEqual([expect.stringContaining('allComments')])

@@ -47,7 +47,9 @@ describe('the package tidewire in an empty project', () => {
   const entries = () => Object.keys(manifest().exports).map((entry) => entry.replace('.', 'tidewire'))
   /** The optional peers, which an application that uses their entries has. */
   const peers = (...types: string[]) => {
-    for (const name of [...Object.keys(manifest().peerDependencies), ...types]) {
+    // Only the files behind the export condition of that name import react-native.
+    const names = Object.keys(manifest().peerDependencies).filter((name) => name !== 'react-native')
+    for (const name of [...names, ...types]) {
       const link = join(project, 'node_modules', name)
       if (name.startsWith('@')) execFileSync('mkdir', ['-p', join(link, '..')])
       symlinkSync(realpathSync(join(MODULES, name)), link)
