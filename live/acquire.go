@@ -63,6 +63,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	if err != nil {
 		return nil, err
 	}
+	defer e.releaseForm(tp)
 	p, err := e.compile(ctx, tp)
 	if err != nil {
 		return nil, err
@@ -73,10 +74,8 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		}
 	}
 	in, err := p.q.Input(input, actor)
-	if errors.Is(err, row.ErrSyntax) { // a migration may have made the value valid
-		if e.refresh(ctx, p.table); tp.plan.Load() != p {
-			return nil, errReplanned
-		}
+	if errors.Is(err, row.ErrSyntax) && e.isReplanned(ctx, p) {
+		return nil, errReplanned
 	}
 	if err != nil {
 		return nil, err
@@ -100,6 +99,13 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 	return e.outage.overload.admit(ctx, tp, e.opts.ReadTimeout/3, func(ctx context.Context) (*Entry, error) {
 		return request.openOverSpares(ctx, e)
 	})
+}
+
+// isReplanned describes the table of a plan again, and reports whether that has replaced the plan.
+// A migration may have made a value valid that the plan has rejected.
+func (e *Engine) isReplanned(ctx context.Context, p *plan) bool {
+	e.refresh(ctx, p.table)
+	return p.t.plan.Load() != p
 }
 
 // opening is a call of [Engine.Acquire] whose input has been checked.
@@ -235,6 +241,10 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound, a
 	id.t.outlet.registerLocked(en)
 	e.entries[id] = en
 	pool.size++
+	if f := id.t.form; f != nil {
+		f.users++
+		en.holdsForm = true
+	}
 	ready := en.ready
 	e.mu.Unlock()
 	if evicted != nil {
@@ -440,6 +450,10 @@ func (e *Engine) forgetLocked(en *Entry) {
 func (en *Entry) bury(err error) {
 	en.mu.Lock()
 	p := en.plan
+	if en.holdsForm {
+		en.holdsForm = false
+		defer en.e.releaseForm(en.ident.t)
+	}
 	if err != nil && en.err == nil {
 		en.err = err
 	}

@@ -130,6 +130,9 @@ func (e *Engine) audit(entries []*Entry) {
 
 func (e *Engine) reportMiss(tp *template) {
 	tp = cmp.Or(tp.whole, tp)
+	if tp.form != nil {
+		tp = tp.form.of
+	}
 	e.stats.watchMisses.Add(1)
 	tp.watchMisses.Add(1)
 	e.log.Warn("a result changed without a watched change; widen the watch, or make the order unique", "query", tp.def.Name)

@@ -122,6 +122,9 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 				plans.Of(q).Prove()
 			}
 		}
+		if tp.hasForms() {
+			r.recordForForms(def)
+		}
 		if unavailable != nil {
 			return unavailable
 		}
@@ -139,6 +142,25 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 		}
 	}
 	return nil
+}
+
+// recordForForms asks for what only a filter or a sort may need to know about the tables of a query.
+func (r *resolved) recordForForms(own *row.Table) {
+	if len(r.tables) == 0 {
+		return
+	}
+	reliesOnIndexes := len(r.indexes) > 0
+	for _, t := range append(slices.Collect(maps.Values(r.tables)), own) {
+		if t == nil || t.Schema == derivedSchema {
+			continue
+		}
+		if r.ForeignKeys != nil {
+			_, _ = r.ForeignKeys(t.Identity()) // The caller learns of a failure.
+		}
+		if reliesOnIndexes {
+			plans.Of(&r.Catalog).Indexes(t)
+		}
+	}
 }
 
 // isCurrent reports whether the database still gives all answers that a template was compiled with.
@@ -169,6 +191,9 @@ func (t *table) dependentTemplates() (out []*template) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for tp, p := range t.plans {
+		if tp.form != nil { // It has the catalog of its declared query.
+			continue
+		}
 		if len(p.q.InnerTables()) > 0 || p.delegation != nil || p.hasStatements() {
 			out = append(out, tp)
 		}
@@ -188,8 +213,16 @@ func (t *table) innerAlteredLocked() bool {
 
 // planLocked compiles a template for the table's present description.
 func (t *table) planLocked(tp *template) (*plan, error) {
-	catalog := tp.catalog.Load()
-	q, err := query.CompileWith(catalog.def, t.def, catalog.Catalog)
+	p, err := makePlan(tp, t, t.def, tp.catalog.Load())
+	if err == nil {
+		t.addPlanLocked(p)
+	}
+	return p, err
+}
+
+// makePlan compiles a template for one description of its table. It needs no lock.
+func makePlan(tp *template, t *table, def *row.Table, catalog *resolved) (*plan, error) {
+	q, err := query.CompileWith(catalog.def, def, catalog.Catalog)
 	var delegation *delegation
 	if err == nil && catalog.secured != nil {
 		delegation, err = catalog.secured.finish(q)
@@ -200,12 +233,13 @@ func (t *table) planLocked(tp *template) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if tp.policy != nil && slices.ContainsFunc(t.def.Columns, func(c row.Column) bool { return c.Unreadable }) {
+	if tp.policy != nil && slices.ContainsFunc(def.Columns, func(c row.Column) bool { return c.Unreadable }) {
 		return nil, fmt.Errorf("%w: a policy needs SELECT on all columns of %s", query.ErrDefinition, t.name)
 	}
 	tp.use.always.shorten(q.Definition.Every)
 	tp.use.ifPartial.shorten(catalog.intervals.forUnknownBoundaries(q))
 	p := newPlan(tp, t, q)
+	p.described = def
 	p.catalog = catalog
 	if delegation != nil {
 		p.delegate(delegation)
@@ -213,7 +247,15 @@ func (t *table) planLocked(tp *template) (*plan, error) {
 	p.sharing = newSharing(p)
 	p.proved = provedFormOf(p)
 	p.rules.addProofs(p.proved)
-	t.plans[tp] = p
-	tp.plan.Store(p)
 	return p, nil
+}
+
+// addPlanLocked puts a plan into force.
+func (t *table) addPlanLocked(p *plan) {
+	t.shareShapeLocked(p)
+	if p.sharing != nil {
+		t.shareShapeLocked(p.sharing.plan)
+	}
+	t.plans[p.t] = p
+	p.t.plan.Store(p)
 }

@@ -36,7 +36,10 @@ type template struct {
 
 	watchMisses atomic.Uint64
 
-	windows map[variant]*template // guarded by the engine's mu
+	// The engine's mu guards both maps.
+	windows map[variant]*template
+	forms   map[query.Window]*template
+	form    *form // nil unless it is among the forms of another template
 
 	standing standing    // of the actors that it is the variant for
 	use      *policyUse  // shared with its windows
@@ -97,7 +100,7 @@ func (d *declarations) declare(def query.Definition, policy Policy, entity strin
 	if def.Derived() && policy != nil {
 		return fmt.Errorf("%w: query %q: sql, group and values cannot apply a policy: move the condition to visible", query.ErrDefinition, def.Name)
 	}
-	if err := checkPage(def, entity); err != nil {
+	if err := checkWindows(def, entity); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -190,6 +193,8 @@ func (e *Engine) compile(ctx context.Context, tp *template) (*plan, error) {
 	}
 	p, err := e.compileNow(ctx, tp)
 	switch {
+	case err == nil && tp.form != nil: // Its declared query has had the warnings.
+		return p, nil
 	case err == nil:
 		if literal := plans.Of(p.q).ClockLiteral; literal != "" && !tp.unreported {
 			e.log.Warn("a query depends on the clock but declares no every; assuming every: 1m", "query", tp.def.Name, "literal", literal)
@@ -206,6 +211,9 @@ func (e *Engine) compile(ctx context.Context, tp *template) (*plan, error) {
 }
 
 func (e *Engine) compileNow(ctx context.Context, tp *template) (*plan, error) {
+	if tp.form != nil {
+		return compileForm(tp)
+	}
 	def, err := e.declared.describe(ctx, tp.table)
 	if err != nil {
 		return nil, err

@@ -147,7 +147,9 @@ func (e *Engine) replan(t *table, def *row.Table) {
 		plans := t.plans
 		t.plans = map[*template]*plan{}
 		for tp := range plans {
-			if _, err := t.planLocked(tp); err != nil {
+			if tp.form != nil { // Compiling thousands of them under the lock would take seconds.
+				tp.refuse(ErrRedeclared)
+			} else if _, err := t.planLocked(tp); err != nil {
 				tp.refuse(fmt.Errorf("%w: %s: %w", ErrRefused, tp.def.Name, err))
 			}
 		}

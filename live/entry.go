@@ -62,6 +62,7 @@ type Entry struct {
 	weight    int    // of jobs and captured
 	scheduled bool   // the entry is in the queue of the workers, or a worker has it
 	guarded   bool   // a read has failed on its rows, so the next ones use [query.Bound.Guarded]
+	holdsForm bool   // the entry counts among the users of its [form]
 	screens   uint8  // how many of the next reads are screened: see [screenedReads]
 	through   uint64 // of the last result
 	read      readState

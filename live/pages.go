@@ -15,11 +15,15 @@ type variant struct {
 }
 
 // windowOf returns the template for the order and the page window that an input chooses and for the
-// role of an actor, and the rest of the input. Each variant is compiled once.
+// role of an actor, and the rest of the input. Each variant is compiled once. The caller later
+// passes the template to [Engine.releaseForm].
 func (e *Engine) windowOf(ctx context.Context, tp *template, input, actor json.RawMessage) (*template, json.RawMessage, error) {
 	p, err := e.compile(ctx, tp)
 	if err != nil {
 		return nil, nil, err
+	}
+	if tp.hasForms() {
+		return e.formOf(ctx, p, input, actor)
 	}
 	var w variant
 	w.window, input, err = p.q.Window(input)
@@ -41,17 +45,28 @@ func (d *declarations) variantOf(tp *template, w variant) *template {
 		tp.windows = map[variant]*template{}
 	}
 	if tp.windows[w] == nil {
-		tp.windows[w] = d.newTemplate(tp.def.In(w.window), tp.policy, tp.def.Entity, tp.service)
-		tp.windows[w].standing, tp.windows[w].use = w.standing, tp.use
-		tp.windows[w].checkedKey = tp.checkedKey
-		tp.windows[w].guardEvery = tp.guardEvery
-		tp.windows[w].generation, tp.windows[w].cost = tp.generation, tp.cost
+		tp.windows[w] = d.newVariant(tp, w)
 	}
 	return tp.windows[w]
 }
 
-// checkPage rejects a page without an entity: clients learn the columns of a cursor from the shape.
-func checkPage(def query.Definition, entity string) error {
+func (d *declarations) newVariant(of *template, w variant) *template {
+	tp := d.newTemplate(of.def.In(w.window), of.policy, of.def.Entity, of.service)
+	tp.standing = w.standing
+	tp.use = of.use
+	tp.checkedKey = of.checkedKey
+	tp.guardEvery = of.guardEvery
+	tp.generation = of.generation
+	tp.cost = of.cost
+	return tp
+}
+
+// checkWindows rejects a page, a filter or a sort without an entity. Clients learn the columns of a
+// cursor from the shape, and only an entity says which columns they may learn about.
+func checkWindows(def query.Definition, entity string) error {
+	if len(def.Filter)+len(def.Sort) > 0 && entity == "" {
+		return fmt.Errorf("%w: query %q: filter and sort need an entity, in place of from or sql", query.ErrDefinition, def.Name)
+	}
 	if def.Page != (query.Page{}) && entity == "" {
 		return fmt.Errorf("%w: query %q: page needs an entity", query.ErrDefinition, def.Name)
 	}

@@ -67,6 +67,9 @@ func (en *Entry) Shape() (s Shape, ok bool) {
 		return Shape{}, false
 	}
 	s = ShapeOf(en.Query())
+	if tp.form != nil { // Its own where and order have the client's choices.
+		s.Fingerprint = fingerprintOf(&tp.form.of.def, &s)
+	}
 	s.Params, s.Policy = json.RawMessage(en.ident.text), tp.policy != nil
 	return s, true
 }
@@ -75,7 +78,7 @@ func (en *Entry) Shape() (s Shape, ok bool) {
 func ShapeOf(q *query.Query) Shape {
 	s := levelOf(q, q.Definition.Include)
 	s.Restricted = q.Definition.Visible != "" || q.Definition.Unfiltered
-	s.Fingerprint = fingerprintOf(q, &s)
+	s.Fingerprint = fingerprintOf(&q.Definition, &s)
 	return s
 }
 

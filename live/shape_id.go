@@ -65,9 +65,9 @@ func hasParam(n *query.PredicateNode, param string) bool {
 		slices.ContainsFunc(n.Args, func(arg *query.PredicateNode) bool { return hasParam(arg, param) })
 }
 
-// fingerprintOf names what a query selects. It is the same for all inputs, orders and windows.
-func fingerprintOf(q *query.Query, s *Shape) string {
-	d := &q.Definition
+// fingerprintOf names what a query selects. It is the same for all inputs, filters, orders and
+// windows.
+func fingerprintOf(d *query.Definition, s *Shape) string {
 	defaults := map[string]string{}
 	for name, p := range d.Input {
 		defaults[name] = string(p.Default)

@@ -67,7 +67,7 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// newSharing returns nil if actors gain nothing by gates. The caller holds the table's mu.
+// newSharing returns nil if actors gain nothing by gates.
 func newSharing(p *plan) *sharing {
 	if p.t.policy != nil || p.delegation != nil {
 		return nil

@@ -3,11 +3,14 @@ package live
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 
 	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/live/query"
 )
 
 // standing is how row-level security applies to an actor. The zero value is that of a signed-in
@@ -39,10 +42,19 @@ func (d *declarations) standingOf(ctx context.Context, p *plan, input, actor jso
 	st.role = set.Chosen
 	if !set.Translates(s.entities, actor) {
 		// A claim that does not fit its column is reported as an invalid input, which names it.
-		_, err := p.q.Input(input, actor)
+		_, err := p.q.Input(declaredPart(p.q, input), actor)
 		st.evaluated = err == nil || st.role != "" || st.anonymous
 	}
 	return st, nil
+}
+
+// declaredPart returns an input without the members that choose a window, or stem from one.
+func declaredPart(q *query.Query, input json.RawMessage) json.RawMessage {
+	given, _ := query.Object(input) // An invalid input is rejected later.
+	declared := q.Params()
+	maps.DeleteFunc(given, func(name string, _ json.RawMessage) bool { return !slices.Contains(declared, name) })
+	part, _ := json.Marshal(given) // Its members are valid JSON.
+	return part
 }
 
 // shownTo returns the attributes of an actor with as much of its token as a plan's policies can

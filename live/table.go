@@ -44,6 +44,7 @@ type plan struct {
 	t          *template
 	table      *table
 	q          *query.Query
+	described  *row.Table // the description of the table that it was compiled for
 	catalog    *resolved
 	kind       planKind
 	sharing    *sharing                   // nil unless the strategy is gated
@@ -74,20 +75,23 @@ type shape struct {
 	img        *image
 }
 
-// newPlan makes a plan. The caller holds the table's mu.
 func newPlan(tp *template, t *table, q *query.Query) *plan {
 	p := &plan{t: tp, table: t, q: q, kind: kindOf(q), reads: tp.reads(q), rules: ruleInputsOf(tp, q)}
 	p.restricted = plans.Of(q).Restricted || slices.ContainsFunc(q.AllNested(), func(n *query.Nested) bool {
 		return plans.Of(n.Query).Restricted || plans.Of(n).Inherited || plans.Of(n).Checked != nil
 	})
-	for _, o := range t.plans {
-		if o.q.Table == q.Table && slices.Equal(o.shape.columns, q.Columns) && slices.Equal(o.reads, p.reads) {
-			p.shape = o.shape
-			return p
-		}
-	}
 	p.shape = &shape{columns: q.Columns, projection: q.Projection}
 	return p
+}
+
+// shareShapeLocked gives a new plan the shape of another that has the same columns, if there is one.
+func (t *table) shareShapeLocked(p *plan) {
+	for _, o := range t.plans {
+		if o.q.Table == p.q.Table && slices.Equal(o.shape.columns, p.q.Columns) && slices.Equal(o.reads, p.reads) {
+			p.shape = o.shape
+			return
+		}
+	}
 }
 
 // imageOfRead returns the image of a row that a statement has returned, without the columns that

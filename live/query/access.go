@@ -87,7 +87,11 @@ func (g *Range) Contains(v row.Value) bool {
 func (b *Bound) Access() []Access {
 	leaves := map[*node]*bound{}
 	b.where.collectLeaves(b.Query.where, leaves)
-	return b.Query.buildAccess(leaves)
+	branches := b.Query.dnf
+	if branches == nil {
+		branches = boundedForm(b.Query.where, leaves)
+	}
+	return b.Query.buildAccess(branches, leaves)
 }
 
 // collectLeaves notes the bound form of each leaf of n, from which b was bound.
@@ -111,13 +115,7 @@ func disjunctiveForm(n *node) [][]*node {
 			if sub == nil || len(out)*len(sub) > maxConjunctions {
 				return nil
 			}
-			var next [][]*node
-			for _, a := range out {
-				for _, b := range sub {
-					next = append(next, slices.Concat(a, b))
-				}
-			}
-			out = next
+			out = product(out, sub)
 		}
 		return out
 	case opOr:
@@ -134,12 +132,55 @@ func disjunctiveForm(n *node) [][]*node {
 	return [][]*node{{n}}
 }
 
-func (q *Query) buildAccess(leaves map[*node]*bound) []Access {
-	if q.dnf == nil {
-		return []Access{{}}
+// boundedForm is disjunctiveForm for a predicate that is too large for it, and one input. It leaves
+// out what that input decides, such as $state IS NULL. An OR that would still exceed the bound
+// stays whole in its conjunctions, so that the tests beside it remain their key.
+func boundedForm(n *node, leaves map[*node]*bound) (out [][]*node) {
+	switch n.op {
+	case opAnd:
+		out = [][]*node{nil}
+		for _, kid := range slices.Backward(n.kids) { // The access rules come last, and narrow most.
+			sub := boundedForm(kid, leaves)
+			if len(out)*len(sub) > maxConjunctions {
+				sub = [][]*node{conjuncts(kid)}
+			}
+			out = product(sub, out)
+		}
+		return out
+	case opOr:
+		for _, kid := range n.kids {
+			out = append(out, boundedForm(kid, leaves)...)
+		}
+		if slices.ContainsFunc(out, func(conj []*node) bool { return len(conj) == 0 }) {
+			return [][]*node{nil}
+		}
+		if len(out) > maxConjunctions {
+			return [][]*node{{n}}
+		}
+		return out
 	}
+	switch b := leaves[n]; {
+	case b.op != opConst:
+		return [][]*node{{n}}
+	case b.known == True:
+		return [][]*node{nil}
+	}
+	return nil
+}
+
+// product returns the conjunctions of the AND of two disjunctive forms.
+func product(left, right [][]*node) (out [][]*node) {
+	for _, a := range left {
+		for _, b := range right {
+			out = append(out, slices.Concat(a, b))
+		}
+	}
+	return out
+}
+
+func (q *Query) buildAccess(branches [][]*node, leaves map[*node]*bound) []Access {
 	out := []Access{}
-	for _, conj := range q.dnf {
+	for _, conj := range branches {
 		a, possible := q.conjunctionAccess(conj, leaves)
 		if !possible {
 			continue
@@ -172,6 +213,10 @@ func (q *Query) conjunctionAccess(conj []*node, leaves map[*node]*bound) (a Acce
 	tests := 0
 	for _, n := range conj {
 		b := leaves[n]
+		if b == nil { // an OR that [boundedForm] has left whole
+			tests++
+			continue
+		}
 		if b.op == opConst {
 			if b.known != True {
 				return a, false
@@ -207,7 +252,7 @@ func (q *Query) conjunctionAccess(conj []*node, leaves map[*node]*bound) (a Acce
 		a = q.keyAccess(choices)
 	}
 	for _, n := range conj { // in the order of the text, so that the choice does not depend on a map
-		if g := ranges[n.col]; g != nil && !slices.Contains(a.Columns, n.col) && (a.Range == nil || !(a.Range.Lo.Set && a.Range.Hi.Set) && g.Lo.Set && g.Hi.Set) {
+		if g := ranges[n.col]; n.leaf() && g != nil && !slices.Contains(a.Columns, n.col) && (a.Range == nil || !(a.Range.Lo.Set && a.Range.Hi.Set) && g.Lo.Set && g.Hi.Set) {
 			a.Range = g
 		}
 	}

@@ -131,6 +131,9 @@ func (c *compiler) rule(o syntax.Operand, not bool) *node {
 	if o.Calls(sameKeyCall) {
 		return c.sameKey(o, not)
 	}
+	if o.Calls(relatedCall) {
+		return c.related(o, not)
+	}
 	r, ok := c.catalog.Rules[o.Text]
 	if o.Call == nil || !ok {
 		return nil

@@ -585,6 +585,8 @@ func (c *compiler) pair(n *node, left, right syntax.Operand) {
 	}
 }
 
+func isCitext(t row.Type) bool { return t.Name == "citext" || strings.HasSuffix(t.Name, ".citext") }
+
 func (c *compiler) like(t syntax.Test, not bool) *node {
 	n := c.leaf(opLike)
 	if not {
@@ -597,7 +599,7 @@ func (c *compiler) like(t syntax.Test, not bool) *node {
 	typ := c.typ(n.col)
 	n.collate = typ.Collation
 	sqlite := typ.Engine == row.SQLite
-	citext := typ.Name == "citext" || strings.HasSuffix(typ.Name, ".citext")
+	citext := isCitext(typ)
 	n.fold = sqlite || t.Op == "ilike"
 	switch {
 	case sqlite && t.Op == "ilike":

@@ -36,6 +36,7 @@ func (s splitter) countedRows() *plans.CountedRows[Query] {
 	def.Values = nil
 	def.Order = ""
 	def.Orders = nil
+	def.Sort = nil
 	def.Limit = 0
 	rows, err := CompileWith(def, a.Plan.Source, s.catalog)
 	if err != nil { // Clients then wait for the server's counts.

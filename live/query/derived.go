@@ -81,7 +81,8 @@ func (c *compiler) compileDerived() (err error) {
 		q.Table.Key = q.Columns
 	}
 	if def.SQL == "" {
-		err = cmp.Or(c.orderBy(), c.paginate())
+		rows := inner.q.sources[1].table
+		err = cmp.Or(c.orderBy(), c.paginate(), c.planOffer(rows, Visibility{Columns: inner.q.Definition.Columns}.Shown(rows)))
 	}
 	q.planCounted()
 	if from.aggregation != nil {
@@ -99,6 +100,9 @@ func (c *compiler) selectResult(result *row.Table) (from *derived, err error) {
 	def := &c.q.Definition
 	if def.From+def.Where+def.Visible+def.EntityVisible+def.Order != "" || def.Limit+len(def.Orders)+len(def.Columns)+len(def.Group)+len(def.Values) > 0 {
 		return nil, errors.New("sql replaces entity, from, where, visible, order, orders, limit, columns, group and values")
+	}
+	if len(def.Filter)+len(def.Sort) > 0 {
+		return nil, errors.New("filter and sort need an entity, and cannot be combined with sql")
 	}
 	from, result.Columns, err = c.statement(Set{Name: def.Name, SQL: def.SQL, Watch: def.Watch, Entities: def.Entities, Unfiltered: def.Unfiltered}, true, nil)
 	if at, ok := err.(*SyntaxError); ok {

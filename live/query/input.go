@@ -414,7 +414,8 @@ func (c *compiler) param(o syntax.Operand, t row.Type, list bool) arg {
 	i := slices.IndexFunc(params, func(p param) bool { return p.name == name })
 	if i < 0 {
 		actor := strings.HasPrefix(name, actorPrefix)
-		if !actor && (strings.ContainsRune(name, '.') || len(name) > 64) {
+		ofFilter := c.q.Definition.window.filter != "" && strings.HasPrefix(name, filterPrefix)
+		if !actor && !ofFilter && (strings.ContainsRune(name, '.') || len(name) > 64) {
 			c.fail(o.Pos, "a parameter is called $name or $actor.name")
 		}
 		if len(params) == MaxParams*c.scale() {

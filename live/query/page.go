@@ -32,9 +32,11 @@ type Page struct {
 	Max int `json:"max"`
 }
 
-// Window is the part of an input that changes the statement of a query with Orders or a Page. It
-// is comparable. The zero value is the first window in the default order.
+// Window is the part of an input that changes the statement of a query with Orders, Filter, Sort or
+// a Page. It is comparable. The zero value is the first window in the default order.
 type Window struct {
+	filter  string // the condition of the input's filter, whose values stay in the input
+	sort    string // the order of the input's sort
 	order   string
 	size    int // replaces the Size of the page, unless it is zero
 	limit   int
@@ -54,12 +56,20 @@ func (w Window) label() string {
 	if w.size != 0 {
 		text += " size " + strconv.Itoa(w.size)
 	}
+	if w.filter != "" || w.sort != "" {
+		text += fmt.Sprintf(" where %q order %q", w.filter, w.sort)
+	}
 	return text
 }
 
 // In returns the definition of a window that [Query.Window] has returned.
 func (d Definition) In(w Window) Definition {
 	d.window = w
+	d.Order = cmp.Or(w.sort, d.Order)
+	if w.filter != "" {
+		d.Where = plans.Both(d.Where, w.filter)
+		plans.Of(&d).Generated = true // The declared conditions keep all of their bounds.
+	}
 	return d
 }
 
@@ -196,7 +206,7 @@ func (c *compiler) past(k row.OrderKey, o op, null bool) *node {
 // wraps [ErrInput].
 func (q *Query) Window(input json.RawMessage) (w Window, rest json.RawMessage, err error) {
 	def := &q.Definition
-	if !def.paged() && len(def.Orders) == 0 && q.relevance == 0 || len(input) > MaxInput {
+	if !def.paged() && len(def.Orders)+len(def.Filter)+len(def.Sort) == 0 && q.relevance == 0 || len(input) > MaxInput {
 		return w, input, nil
 	}
 	given, err := object(input, MaxParams)
@@ -217,10 +227,23 @@ func (q *Query) takeWindow(given values) (w Window, err error) {
 		delete(given, name)
 		return !ok || json.Unmarshal(raw, into) == nil
 	}
+	if len(def.Filter) > 0 {
+		if w.filter, err = q.takeFilter(given); err != nil {
+			return w, err
+		}
+	}
+	var order []row.OrderKey
+	if len(def.Sort) > 0 {
+		if w.sort, order, err = q.takeSort(given); err != nil {
+			return w, err
+		}
+	}
 	if len(def.Orders) > 0 && (!take("order", &w.order) || q.orders[w.order] == nil) {
 		return w, errors.New("order is one of " + strings.Join(slices.Sorted(maps.Keys(def.Orders)), ", "))
 	}
-	order := q.orders[w.order]
+	if order == nil {
+		order = q.orders[w.order]
+	}
 	if q.ranks(order) && q.searchesNothing(given) {
 		w.unranked = true
 		order = q.withoutRelevance(order)

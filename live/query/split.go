@@ -141,7 +141,7 @@ func (s splitter) clauses() (all []clause) {
 		if strings.TrimSpace(text) == "" {
 			continue
 		}
-		e, _ := parseWhere(part, text) // the whole query has compiled
+		e, _ := syntax.ParseScaled(text, generatedScale) // the whole query has compiled
 		for i := range clausesOf(e) {
 			all = append(all, clause{part, i})
 		}

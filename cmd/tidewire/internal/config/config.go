@@ -252,6 +252,8 @@ type Query struct {
 
 	Every  time.Duration     `koanf:"every" yaml:"every,omitempty"`
 	Orders map[string]string `koanf:"orders" yaml:"orders,omitempty"`
+	Filter nameList          `koanf:"filter" yaml:"filter,omitempty"`
+	Sort   nameList          `koanf:"sort" yaml:"sort,omitempty"`
 	Page   pageConfig        `koanf:"page" yaml:"page,omitempty"`
 
 	Include map[string]Include `koanf:"include" yaml:"include,omitempty"`
@@ -281,6 +283,7 @@ type paramConfig struct {
 func (q Query) Definition() query.Definition {
 	d := query.Definition{Name: q.Name, From: q.From, Where: q.Where, Visible: q.Visible, Order: q.Order, Limit: q.Limit, Columns: NoneIsNil(q.Columns)}
 	d.Every, d.Orders, d.Page, d.Include = q.Every, q.Orders, query.Page(q.Page), includes(q.Include)
+	d.Filter, d.Sort = q.Filter, q.Sort
 	d.Group, d.Values = q.Group, q.Values
 	d.SQL, d.Key, d.Watch, d.Entities, d.Unfiltered = q.SQL, q.Key, q.Watch, q.Entities, q.Unfiltered
 	d.RowSecurity = q.RowSecurity

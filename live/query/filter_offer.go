@@ -1,0 +1,261 @@
+package query
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// offer is what [Definition.Filter] and [Definition.Sort] let a client choose from.
+type offer struct {
+	filter *filterable
+	sort   map[string]sortColumn
+}
+
+// filterable is what a filter may test of the rows of one table, by name.
+type filterable struct {
+	columns  map[string]filterColumn
+	includes map[string]*relatedRows
+}
+
+func (f *filterable) names() string {
+	names := slices.Concat(slices.Collect(maps.Keys(f.columns)), slices.Collect(maps.Keys(f.includes)))
+	slices.Sort(names)
+	return strings.Join(append(names, "and", "or"), ", ")
+}
+
+type filterColumn struct {
+	row.Column
+	sql string // names it in a condition
+}
+
+type sortColumn struct {
+	key row.OrderKey // ascending
+	sql string       // names it in an order
+}
+
+// relatedRows are the rows of an include that some and none test.
+type relatedRows struct {
+	filterable
+	nested *Nested
+	from   string // selects them for the row that is called parent
+}
+
+// FilterColumn is a column that the input filter may test.
+type FilterColumn struct {
+	// Include is the name of the include whose rows have the column. It is empty for a column of
+	// the query's own table.
+	Include string
+	Column  row.Column
+}
+
+// FilterColumns returns the columns of [Definition.Filter], by include and name.
+func (q *Query) FilterColumns() (all []FilterColumn) {
+	add := func(include string, f *filterable) {
+		for _, name := range slices.Sorted(maps.Keys(f.columns)) {
+			all = append(all, FilterColumn{include, f.columns[name].Column})
+		}
+	}
+	if own := q.offer.filter; own != nil {
+		add("", own)
+		for _, name := range slices.Sorted(maps.Keys(own.includes)) {
+			add(name, &own.includes[name].filterable)
+		}
+	}
+	return all
+}
+
+// SortOrderings returns, for each name of [Definition.Sort], the order that ascends by it.
+func (q *Query) SortOrderings() map[string]*Ordering {
+	all := map[string]*Ordering{}
+	for name, by := range q.offer.sort {
+		all[name] = q.ordering(totalOrder(q.Table, []row.OrderKey{by.key}))
+	}
+	return all
+}
+
+// planOffer checks the names of Filter and Sort. A filter tests the rows of a table, of which
+// clients may learn the shown columns.
+func (c *compiler) planOffer(rows *row.Table, shown []string) (err error) {
+	defer catch(&err)
+	def := &c.q.Definition
+	if def.excerpt != nil { // The whole query reads the input.
+		return nil
+	}
+	for _, p := range c.q.params {
+		if p.name == "filter" && len(def.Filter) > 0 || p.name == "sort" && len(def.Sort) > 0 {
+			return fmt.Errorf("the input %s belongs to the key of that name: rename $%[1]s", p.name)
+		}
+	}
+	if len(def.Filter) > 0 {
+		c.q.offer.filter = &filterable{}
+	}
+	for _, name := range def.Filter {
+		if err := c.offerFilter(name, rows, shown); err != nil {
+			return fmt.Errorf("filter: %s: %w", name, err)
+		}
+	}
+	for _, name := range def.Sort {
+		if err := c.offerSort(name); err != nil {
+			return fmt.Errorf("sort: %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (c *compiler) offerFilter(name string, rows *row.Table, shown []string) error {
+	own := c.q.offer.filter
+	include, column, isQualified := strings.Cut(name, ".")
+	at := slices.IndexFunc(c.q.Nested, func(n *Nested) bool { return n.Name == include })
+	if at < 0 || slices.Contains(shown, name) {
+		if isQualified && rows.Column(name) < 0 {
+			return fmt.Errorf("the query has no include %q", include)
+		}
+		return c.offerColumn(own, c.q.Definition.Entity, rows, shown, name, "")
+	}
+	n, declared := c.q.Nested[at], c.q.Definition.Include[include]
+	switch {
+	case n.Aggregate():
+		return fmt.Errorf("include %s is a %s, and a filter tests only the rows of one and many", include, n.Kind)
+	case !isQualified:
+		return fmt.Errorf("write %s.column", include)
+	case declared.Limit != 0 || declared.Order != "":
+		return fmt.Errorf("include %s has a limit or an order, so it may not show all rows that a filter would test", include)
+	case include == "and" || include == "or":
+		return errors.New("and and or are operators of a filter")
+	}
+	related := own.includes[include]
+	if related == nil {
+		related = &relatedRows{nested: n, from: c.relatedFrom(n)}
+	}
+	table := n.Query.Table
+	err := c.offerColumn(&related.filterable, n.Entity, table, n.Query.shownNames(), column, aliasOf(table)+".")
+	if len(related.columns) > 0 {
+		own.includes = with(own.includes, include, related)
+	}
+	return err
+}
+
+// offerColumn lets filters test a column of an entity, unless the actor's role lacks it.
+func (c *compiler) offerColumn(to *filterable, entity string, t *row.Table, shown []string, name, qualifier string) error {
+	i := t.Column(name)
+	switch {
+	case i < 0:
+		return errors.New(noColumn(t, name))
+	case c.isUngranted(entity, name):
+		return nil
+	case !slices.Contains(shown, name):
+		return errors.New("the query does not show the column, and a filter would reveal it")
+	case name == "and" || name == "or":
+		return errors.New("and and or are operators of a filter")
+	}
+	column := t.Columns[i]
+	if err := checkComparable(column); err != nil {
+		return err
+	}
+	to.columns = with(to.columns, name, filterColumn{column, qualifier + sqltext.Quote(name)})
+	return nil
+}
+
+// offerSort lets clients sort by a name, unless the actor's role lacks its column.
+func (c *compiler) offerSort(name string) error {
+	q := c.q
+	entity, column, sql := q.Definition.Entity, name, sqltext.Quote(name)
+	for _, n := range q.Nested {
+		if rest, ofInclude := strings.CutPrefix(name, n.Name+"."); ofInclude && q.Table.Column(name) < 0 {
+			entity, column, sql = n.Entity, rest, sqltext.Quote(n.Name)+"."+sqltext.Quote(rest)
+		}
+	}
+	isStored := column != name || q.Table.Column(name) >= 0 && !q.Definition.Derived()
+	if isStored && c.isUngranted(entity, column) {
+		return nil
+	}
+	keys, err := c.orderKeys(sql)
+	if at, ok := err.(*SyntaxError); ok {
+		return errors.New(at.Text)
+	} else if err != nil {
+		return err
+	}
+	key := keys[0]
+	switch term := q.terms[key.Column].Column; {
+	case strings.HasPrefix(name, "-"):
+		return errors.New("list the name alone: clients add the - to descend")
+	case term.Name != name:
+		return fmt.Errorf("write it as clients see it: %s", term.Name)
+	case !q.isTerm(key) && !slices.Contains(q.Columns, key.Column):
+		return errors.New("the query does not show the column, and a sort would reveal it")
+	}
+	q.offer.sort = with(q.offer.sort, name, sortColumn{key, sql})
+	return checkComparable(q.terms[key.Column].Column)
+}
+
+// isUngranted reports whether the actor's role may not select a column of an entity.
+func (c *compiler) isUngranted(entity, column string) bool {
+	granted, limited := c.security().Granted[entity]
+	return limited && !slices.Contains(granted, column)
+}
+
+func checkComparable(column row.Column) error {
+	if kind := column.Type.Kind; kind == row.JSON || kind == row.Array {
+		return fmt.Errorf("the column is %s, which cannot be compared", kind)
+	}
+	return nil
+}
+
+// holdsText reports whether contains can search a column of the type.
+func holdsText(t row.Type) bool { return t.Kind == row.Text || t.Kind == row.Dynamic || isCitext(t) }
+
+func (q *Query) shownNames() (names []string) {
+	for _, i := range q.Columns {
+		names = append(names, q.Table.Columns[i].Name)
+	}
+	return names
+}
+
+// with sets an element of a map, which may be nil, and returns the map.
+func with[V any](m map[string]V, key string, value V) map[string]V {
+	if m == nil {
+		m = map[string]V{}
+	}
+	m[key] = value
+	return m
+}
+
+// relatedCall names the test of some and none in the condition of a filter. Its arguments are the
+// subquery as a string, and the facts that [Nested.markRelated] needs. A plain EXISTS could state
+// neither those, nor which row is called parent.
+const relatedCall = "_tidewire_related"
+
+// exists returns the test that one of the rows meets some conditions.
+func (r *relatedRows) exists(conditions []string) string {
+	subquery := "EXISTS (SELECT 1 " + strings.Join(append([]string{r.from}, conditions...), " AND ") + ")"
+	n := r.nested
+	quoted := "'" + strings.ReplaceAll(subquery, "'", "''") + "'"
+	return fmt.Sprintf("%s(%s, %t, %t, %t)", relatedCall, quoted, n.inherited, n.Through, n.junctionInherited)
+}
+
+// related compiles the call of [relatedCall].
+func (c *compiler) related(o syntax.Operand, not bool) *node {
+	args := o.Call.Args
+	if c.part != "where" || c.depth > 0 || len(args) != 4 {
+		c.fail(o.Pos, "%s belongs in the filter of a client", o.Text)
+	}
+	e, err := syntax.ParseScaled(args[0].Text, generatedScale)
+	test, _ := e.(syntax.Test)
+	if err != nil || len(test.Selects) != 1 {
+		c.fail(o.Pos, "%s needs a subquery", o.Text)
+	}
+	holds := func(i int) bool { return args[i].Kind == syntax.IsTrue }
+	n := Nested{inherited: holds(1), Through: holds(2), junctionInherited: holds(3)}
+	n.markRelated(test.Selects[0])
+	outer := c.scope
+	c.scope = &scope{aliases: []string{"parent"}, sources: outer.sources}
+	defer func() { c.scope = outer }()
+	return c.node(test, not)
+}
