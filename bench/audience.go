@@ -29,6 +29,8 @@ type subscription struct {
 	query         string
 	user, project int
 	term          string
+	// input replaces both in a filtered board. where and order then select the same issues.
+	input, where, order string
 }
 
 // byProject spreads users evenly over the projects.

@@ -93,7 +93,11 @@ func (t tableRows) board(project int) []record {
 	}
 	slices.SortFunc(issues, by("id"))
 	slices.Reverse(issues)
-	issues = issues[:min(len(issues), boardLimit)]
+	return t.withIncludes(issues[:min(len(issues), boardLimit)])
+}
+
+// withIncludes adds the includes of the query "board" to some issues.
+func (t tableRows) withIncludes(issues []record) []record {
 	for _, issue := range issues {
 		issue["assignee"] = t.find("person", issue["assignee_id"])
 		issue["creator"] = t.find("person", issue["creator_id"])
@@ -132,17 +136,18 @@ func (t tableRows) find(table string, id any) any {
 }
 
 // boardsOf returns a function that reads a subscription's board from the database, with plain
-// statements that share no code with a server. It reads each project once.
+// statements that share no code with a server. It reads each board once.
 func boardsOf(ctx context.Context, db store) func(subscription) ([]record, error) {
-	boards := map[int][]record{}
+	boards := map[string][]record{}
 	return func(s subscription) ([]record, error) {
-		if board, ok := boards[s.project]; ok {
+		order := cmp.Or(s.order, "id DESC")
+		shown := fmt.Sprintf("WITH shown AS (SELECT * FROM issue WHERE project_id = %d AND %s ORDER BY %s LIMIT %d) ", s.project, cmp.Or(s.where, "TRUE"), order, boardLimit)
+		if board, ok := boards[shown]; ok {
 			return board, nil
 		}
-		shown := fmt.Sprintf("WITH shown AS (SELECT * FROM issue WHERE project_id = %d ORDER BY id DESC LIMIT %d) ", s.project, boardLimit)
 		rows := tableRows{}
 		for table, sql := range map[string]string{
-			"issue":       "SELECT * FROM shown",
+			"issue":       "SELECT * FROM shown ORDER BY " + order,
 			"person":      "SELECT * FROM person WHERE id IN (SELECT assignee_id FROM shown UNION SELECT creator_id FROM shown)",
 			"label":       "SELECT * FROM label",
 			"issue_label": "SELECT * FROM issue_label WHERE issue_id IN (SELECT id FROM shown)",
@@ -154,7 +159,7 @@ func boardsOf(ctx context.Context, db store) func(subscription) ([]record, error
 			}
 			rows[table] = found
 		}
-		boards[s.project] = rows.board(s.project)
-		return boards[s.project], nil
+		boards[shown] = rows.withIncludes(rows["issue"])
+		return boards[shown], nil
 	}
 }

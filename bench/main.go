@@ -23,6 +23,7 @@
 //	open     opening 10,000 boards
 //	totals   a count and a sum over 1,000,000 rows
 //	search   500 full-text searches under the mix, with both replica identities
+//	filters  2,000 different filters under the mix, and the cost of a new form of filter
 //	storm    2,000 first reads of 100 ms each
 //	imports  one large INSERT beside the clients of another table
 //	tables   starting with 1,000 tables
@@ -30,7 +31,7 @@
 //	policy   a stranger's new membership, with 1,000 subscribers under an evaluated policy
 //
 // The first four also run with -database sqlite, and the first two beside Zero with -zero. The
-// first six fail unless every client ends with the rows that the database has. -baseline adds an
+// first seven fail unless every client ends with the rows that the database has. -baseline adds an
 // older binary to the run.
 //
 // A team chat has five queries on each client, and a rule on every table. Its scenarios check the
@@ -78,7 +79,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,policy", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,policy", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -90,6 +91,7 @@ var (
 	writeRate    = flag.Float64("rate", 20, "writes a second in mix, kinds, totals and search; if given, also in chat and chatzero")
 	seconds      = flag.Int("seconds", 0, "length of each measurement of an application scenario; zero means its default")
 	kindNames    = flag.String("kinds", "edit,issue,label,delete", "writes of the scenario kinds; also comment, reassign, close, member and rename")
+	filterNames  = flag.String("filters", "none,columns,all,forms", "parts of the scenario filters")
 	bin          = flag.String("bin", "bin", "folder for built servers")
 )
 
@@ -139,6 +141,7 @@ func run(ctx context.Context) error {
 		{"open", openBoards},
 		{"totals", totals},
 		{"search", search},
+		{"filters", filters},
 		{"storm", readStorm},
 		{"imports", imports},
 		{"tables", tables},

@@ -133,6 +133,7 @@ func (tidewireProtocol) connect(addr string, s subscription) (url string, subpro
 	if s.term != "" {
 		input = fmt.Sprintf(`{"q":%q}`, s.term)
 	}
+	input = cmp.Or(s.input, input)
 	return "ws://" + addr + "/v1/socket", []string{"tidewire.1", "tidewire.token." + tokenOf(s.user)}, []string{
 		`{"type":"hello","protocol":1}`,
 		fmt.Sprintf(`{"type":"subscribe","sid":"q","query":%q,"input":%s}`, s.query, input),

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -92,6 +93,7 @@ func compileForm(tp *template) (*plan, error) {
 	}
 	catalog := *declared.catalog
 	catalog.def = catalog.def.In(tp.form.window)
+	plans.Of(&catalog.Catalog).Declared = declared.q
 	t := declared.table
 	p, err := makePlan(tp, t, declared.described, &catalog)
 	if err != nil {

@@ -19,6 +19,9 @@ import (
 // checks returns a check for each include, by index, and nil for those whose rules stay in the
 // shared query. The slice is nil if there is no check.
 func (s splitter) checks() (checks []*Query) {
+	if l := lenderOf(&s.catalog); l != nil {
+		return l.checks()
+	}
 	// An order by an include would tell of the hidden rows, and no check follows the clock.
 	clock := plans.Of(s.whole).Clock
 	if len(s.whole.includeKeys) > 0 || s.whole.Definition.Every > 0 || clock != nil && clock.InIncludes {

@@ -108,6 +108,7 @@ type node struct {
 	byList   bool   // arg is a parameter that is a list
 	escape   string // of LIKE; empty means none
 	fold     bool   // LIKE ignores case
+	byLocale bool   // it does so for a stored column, by a locale that only the database knows
 	exact    bool   // the leaf can be matched here
 	sqlite   bool
 	bare     bool // SQLite: the column is on the right side of an IN, where affinity and collation do not apply
@@ -637,6 +638,7 @@ func (c *compiler) like(t syntax.Test, not bool) *node {
 	case typ.Collation == row.RTrim || typ.Collation == row.Custom:
 		return c.rerun(n, "column %s: LIKE under collation %s", t.Left.Text, typ.Collation)
 	case n.fold && typ.Collation != row.C:
+		n.byLocale = c.q.terms[n.col].source != nil
 		return c.rerun(n, "column %s: ILIKE folds case by the database's locale", t.Left.Text)
 	}
 	return n

@@ -2,6 +2,7 @@ package query
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -38,6 +39,9 @@ var filterOperators = map[string]string{
 	"lt": "%s < %s", "lte": "%s <= %s", "gt": "%s > %s", "gte": "%s >= %s",
 	"contains": "contains(%s, %s)",
 }
+
+// equalityFormat is the test of a column that has a value in place of operators.
+const equalityFormat = "%s = %s"
 
 // filterParser reads one filter. Each of its methods takes the path of its part for errors.
 type filterParser struct {
@@ -171,7 +175,7 @@ func (p *filterParser) column(path string, raw json.RawMessage, column filterCol
 	})
 }
 
-// test returns the condition of one operator. That of equality is empty.
+// test returns the condition of one operator. The operator is empty for a plain value.
 func (p *filterParser) test(path, operator string, raw json.RawMessage, column filterColumn) ([]string, error) {
 	p.tests++
 	if p.tests > maxFilterTests {
@@ -189,10 +193,8 @@ func (p *filterParser) test(path, operator string, raw json.RawMessage, column f
 	}
 	name := filterPrefix + "v" + strconv.Itoa(p.tests)
 	p.values[name] = value
-	if operator == "" {
-		return []string{column.sql + " = $" + name}, nil
-	}
-	return []string{fmt.Sprintf(filterOperators[operator], column.sql, "$"+name)}, nil
+	format := cmp.Or(filterOperators[operator], equalityFormat)
+	return []string{fmt.Sprintf(format, column.sql, "$"+name)}, nil
 }
 
 // operand checks what an operator compares the column with, and returns it in canonical form.

@@ -165,6 +165,9 @@ func (c *compiler) offerColumn(to *filterable, entity string, t *row.Table, show
 
 // offerSort lets clients sort by a name, unless the actor's role lacks its column.
 func (c *compiler) offerSort(name string) error {
+	if strings.HasPrefix(name, "-") {
+		return errors.New("list the name alone: clients add the - to descend")
+	}
 	q := c.q
 	entity, column, sql := q.Definition.Entity, name, sqltext.Quote(name)
 	for _, n := range q.Nested {
@@ -184,8 +187,6 @@ func (c *compiler) offerSort(name string) error {
 	}
 	key := keys[0]
 	switch term := q.terms[key.Column].Column; {
-	case strings.HasPrefix(name, "-"):
-		return errors.New("list the name alone: clients add the - to descend")
 	case term.Name != name:
 		return fmt.Errorf("write it as clients see it: %s", term.Name)
 	case !q.isTerm(key) && !slices.Contains(q.Columns, key.Column):
@@ -254,6 +255,7 @@ func (c *compiler) related(o syntax.Operand, not bool) *node {
 	holds := func(i int) bool { return args[i].Kind == syntax.IsTrue }
 	n := Nested{inherited: holds(1), Through: holds(2), junctionInherited: holds(3)}
 	n.markRelated(test.Selects[0])
+	c.q.testsRelated = true
 	outer := c.scope
 	c.scope = &scope{aliases: []string{"parent"}, sources: outer.sources}
 	defer func() { c.scope = outer }()

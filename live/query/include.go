@@ -58,6 +58,9 @@ func (inc Include) Target() (kind, entity, column string) {
 
 // includes compiles the includes of the compiler's query.
 func (c *compiler) includes(all map[string]Include) error {
+	if c.borrowIncludes() {
+		return nil
+	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		n, err := c.include(name, all[name])
 		if err != nil {

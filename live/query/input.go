@@ -370,6 +370,12 @@ func (c *compiler) declare() error {
 		c.q.tests = slices.Clone(x.whole.tests)
 		return nil
 	}
+	if l := lenderOf(&c.catalog); l != nil { // Its includes read the input by these names.
+		c.q.params = slices.Clone(l.whole.params)
+		c.q.tests = slices.Clone(l.whole.tests)
+		c.repeats = true
+		return nil
+	}
 	if len(c.q.Definition.Input) > MaxParams {
 		return fmt.Errorf("more than %d parameters", MaxParams)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // Lookups returns how the query's statements read tables, in the order in which they run. An OR
@@ -29,15 +30,22 @@ func (q *Query) lookups(include string, totaled bool) (all []sqlinfo.Lookup) {
 	if q.route != nil {
 		filter = q.route.Query
 	}
-	for _, name := range slices.Sorted(maps.Keys(q.orders)) {
-		l := sqlinfo.Lookup{Table: q.Table, For: cmp.Or(include, "rows"), Reads: q.Reads, Totaled: totaled}
-		if name != "" {
-			l.For = "order " + name
-		}
-		if q.Definition.Limit > 0 && !q.sortsByTerm(q.orders[name]) {
-			l.Order = q.orders[name]
+	readIn := func(order []row.OrderKey, purpose string) {
+		l := sqlinfo.Lookup{Table: q.Table, For: purpose, Reads: q.Reads, Totaled: totaled}
+		if q.Definition.Limit > 0 && !q.sortsByTerm(order) {
+			l.Order = order
 		}
 		all = append(all, filter.branches(l)...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(q.orders)) {
+		if name == "" {
+			readIn(q.orders[name], cmp.Or(include, "rows"))
+		} else {
+			readIn(q.orders[name], "order "+name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(q.offer.sort)) {
+		readIn(totalOrder(q.Table, []row.OrderKey{q.offer.sort[name].key}), "sort "+name)
 	}
 	for _, n := range q.Nested {
 		all = append(all, n.Query.lookups("include "+n.Name, n.Kind == "count" || n.Kind == "sum")...)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/internal/like"
@@ -56,18 +57,20 @@ type bound struct {
 
 // boundTest is the part of a [bound] that == compares.
 type boundTest struct {
-	op      op
-	exact   bool
-	bare    bool // as in node
-	collate row.Collation
-	null    bool  // the list has a NULL
-	known   Truth // of opConst
-	boolean bool  // the column holds Bool values
-	col     int
-	col2    int
-	value   row.Value
-	like    *like.Pattern
-	clock   *clockTest
+	op    op
+	exact bool
+	bare  bool // as in node
+	// byLocale marks a contains of ASCII text that is inexact only because a locale folds the case.
+	byLocale bool
+	collate  row.Collation
+	null     bool  // the list has a NULL
+	known    Truth // of opConst
+	boolean  bool  // the column holds Bool values
+	col      int
+	col2     int
+	value    row.Value
+	like     *like.Pattern
+	clock    *clockTest
 }
 
 // Bind gives a query its parameters. If the predicate cannot use the input, the error wraps
@@ -198,6 +201,7 @@ func (in values) bind(n *node) (b *bound, err error) {
 			return nil, fmt.Errorf("%w: parameter %s: %w", ErrInput, n.arg.param, err)
 		}
 		b.like.Cut = n.sqlite
+		b.byLocale = n.byLocale && n.arg.substring && isASCII(b.value.Text())
 	}
 	return b, nil
 }
@@ -276,7 +280,7 @@ func (b *bound) eval(r row.Row) Truth {
 		return b.known
 	}
 	if !b.exact {
-		return True
+		return truth(!b.byLocale || b.containsInASCII(r[b.col]) != False)
 	}
 	v := &r[b.col]
 	if b.clock != nil {
@@ -332,6 +336,26 @@ func (b *bound) eval(r row.Row) Truth {
 		return truth(c > 0)
 	}
 	return truth(c >= 0)
+}
+
+// containsInASCII decides a leaf with byLocale for a value. Unknown means that only the database can
+// tell. Every locale folds ASCII letters alike, except that Turkish keeps I apart from i.
+func (b *bound) containsInASCII(v row.Value) Truth {
+	switch {
+	case v.IsNull():
+		return False
+	case v.Kind() != row.Text || !isASCII(v.Text()):
+		return Unknown
+	case !b.like.Match(v.Text()):
+		return truth(b.op == opNotLike)
+	case strings.Contains(v.Text(), "I") || strings.Contains(b.value.Text(), "I"):
+		return Unknown
+	}
+	return truth(b.op == opLike)
+}
+
+func isASCII(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
 }
 
 // evalNull evaluates a leaf whose column is NULL.

@@ -112,6 +112,9 @@ func equalsParent(term int, t row.Type, column row.Column) *node {
 // checks with watches for only the actor's own rows.
 func (s splitter) proveChecks(q *Query) (own []*Query, err error) {
 	defer catch(&err)
+	if l := lenderOf(&s.catalog); l != nil && l.without(s.lifted) != nil {
+		return l.without(s.lifted).borrowProofs(q), nil
+	}
 	own = slices.Clone(s.lifted)
 	for i, check := range s.lifted {
 		if check == nil {
@@ -201,6 +204,9 @@ func (s splitter) proveTotals() *plans.Proved[Query] {
 // an include may narrow the watches of its rule, but not those of a check. So a rule stays in its
 // include unless its check keeps only the actor's own rows.
 func (s splitter) privateChecks() (paying []*Query) {
+	if l := lenderOf(&s.catalog); l != nil {
+		return l.privateChecks()
+	}
 	checks := s.checks()
 	for i, check := range checks {
 		if check == nil || len(check.watches) == 0 {

@@ -150,6 +150,8 @@ func (e *evaluation) holds(b *bound) Truth {
 		return True - e.exists(b, 0)
 	case b.clock != nil:
 		return truth(b.clock.holds(e.terms[b.col], e.now()) == True)
+	case b.byLocale:
+		return b.containsInASCII(e.terms[b.col])
 	case !b.exact && b.op != opConst:
 		return Unknown
 	}

@@ -55,8 +55,8 @@ func (q *Query) planWatches() {
 		}
 	}
 	rest := slices.Clone(q.sources[1:])
-	if own := q.sources[0]; q.sortsByInclude() && pinned(q.where, -1, false) {
-		// The keys of the query's own rows narrow the related rows that the order reads.
+	if own := q.sources[0]; (q.sortsByInclude() || q.testsRelated) && pinned(q.where, -1, false) {
+		// The keys of the query's own rows narrow the related rows that an order or a filter reads.
 		facts[own] = implied(q.where, nil)
 		rest = append(rest, own)
 	}

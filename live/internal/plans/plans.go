@@ -74,6 +74,8 @@ type Query[Q any] struct {
 	Prove func() *Proved[Q]
 	// Cost reports on the form that Split or Prove gives the query.
 	Cost func() rulecost.Report
+	// RereadChoices names the filters and sorts that memory cannot keep current.
+	RereadChoices func() []string
 	// CountedRows is set for a query with values. It returns nil unless one of them is a count(*)
 	// that clients can follow.
 	CountedRows func() *CountedRows[Q]
@@ -156,6 +158,9 @@ type RuleInput struct {
 
 // RuleCost serves [rulecost.Of].
 func (q *Query[Q]) RuleCost() rulecost.Report { return q.Cost() }
+
+// ChoiceCost serves [rulecost.OfChoices].
+func (q *Query[Q]) ChoiceCost() []string { return q.RereadChoices() }
 
 // Field is a member of a row as a JSON object. One of Column and Include is a position, and the
 // other is negative.

@@ -20,6 +20,8 @@ const (
 // Catalog is the attachment of a catalog. It carries row-level security to the compiler, and
 // the callbacks by which the compiler says what a condition reads.
 type Catalog struct {
+	// Declared is set for a form, to the *query.Query that was compiled with the same catalog.
+	Declared any
 	// Inner has the translated policies of the tables that other policies read. VISIBLE can name
 	// them like entities, but they are none.
 	Inner map[string]Inner

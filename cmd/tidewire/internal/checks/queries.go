@@ -9,12 +9,16 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/advise"
 	"github.com/tidewire/tidewire/internal/db/rls"
+	"github.com/tidewire/tidewire/internal/db/rulecost"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-const codeReread = "QUERY_REREAD"
+const (
+	codeReread       = "QUERY_REREAD"
+	codeChoiceReread = "FILTER_REREAD"
+)
 
 func (x *examination) queries(ctx context.Context) {
 	advisor := advise.New(x.db)
@@ -54,6 +58,11 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 		x.warn(codeReread, name,
 			fmt.Sprintf("query %q is re-read on changes, not updated in memory: %s", name, q.Reason),
 			"if its table changes often, rewrite that part; see docs/reference/query-language.md")
+	}
+	if choices := rulecost.OfChoices(q); choices != nil {
+		x.hint(codeChoiceReread, name,
+			fmt.Sprintf("query %q: a result is re-read on changes, not updated in memory, if it uses %s", name, strings.Join(choices, "; ")),
+			"if its table changes often and many users choose these, take them out of filter and sort; see docs/guides/filters.md")
 	}
 	found, err := advisor.Check(ctx, q)
 	if err != nil {
