@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -38,13 +37,6 @@ type filterColumn struct {
 type sortColumn struct {
 	key row.OrderKey // ascending
 	sql string       // names it in an order
-}
-
-// relatedRows are the rows of an include that some and none test.
-type relatedRows struct {
-	filterable
-	nested *Nested
-	from   string // selects them for the row that is called parent
 }
 
 // FilterColumn is a column that the input filter may test.
@@ -132,7 +124,7 @@ func (c *compiler) offerFilter(name string, rows *row.Table, shown []string) err
 	}
 	related := own.includes[include]
 	if related == nil {
-		related = &relatedRows{nested: n, from: c.relatedFrom(n)}
+		related = c.relatedRowsOf(n)
 	}
 	table := n.Query.Table
 	err := c.offerColumn(&related.filterable, n.Entity, table, n.Query.shownNames(), column, aliasOf(table)+".")
@@ -226,38 +218,4 @@ func with[V any](m map[string]V, key string, value V) map[string]V {
 	}
 	m[key] = value
 	return m
-}
-
-// relatedCall names the test of some and none in the condition of a filter. Its arguments are the
-// subquery as a string, and the facts that [Nested.markRelated] needs. A plain EXISTS could state
-// neither those, nor which row is called parent.
-const relatedCall = "_tidewire_related"
-
-// exists returns the test that one of the rows meets some conditions.
-func (r *relatedRows) exists(conditions []string) string {
-	subquery := "EXISTS (SELECT 1 " + strings.Join(append([]string{r.from}, conditions...), " AND ") + ")"
-	n := r.nested
-	quoted := "'" + strings.ReplaceAll(subquery, "'", "''") + "'"
-	return fmt.Sprintf("%s(%s, %t, %t, %t)", relatedCall, quoted, n.inherited, n.Through, n.junctionInherited)
-}
-
-// related compiles the call of [relatedCall].
-func (c *compiler) related(o syntax.Operand, not bool) *node {
-	args := o.Call.Args
-	if c.part != "where" || c.depth > 0 || len(args) != 4 {
-		c.fail(o.Pos, "%s belongs in the filter of a client", o.Text)
-	}
-	e, err := syntax.ParseScaled(args[0].Text, generatedScale)
-	test, _ := e.(syntax.Test)
-	if err != nil || len(test.Selects) != 1 {
-		c.fail(o.Pos, "%s needs a subquery", o.Text)
-	}
-	holds := func(i int) bool { return args[i].Kind == syntax.IsTrue }
-	n := Nested{inherited: holds(1), Through: holds(2), junctionInherited: holds(3)}
-	n.markRelated(test.Selects[0])
-	c.q.testsRelated = true
-	outer := c.scope
-	c.scope = &scope{aliases: []string{"parent"}, sources: outer.sources}
-	defer func() { c.scope = outer }()
-	return c.node(test, not)
 }

@@ -96,7 +96,7 @@ func (b *Bound) Many(limit int) (m Many, ok bool) {
 	if q.Definition.SQL != "" {
 		return Many{w.manyInOrder(w.String(), read), w.args, w.each}, true
 	}
-	w.text(read, ") AS t ORDER BY _p.n", strings.Repeat(", ", bit(q.total == nil)))
+	w.text(read, ") AS t ORDER BY _p.n", strings.Repeat(", ", bit(len(q.order) > 0)))
 	w.row = "t."
 	w.order()
 	return Many{"SELECT _p.n, t.*" + w.String(), w.args, w.each}, true

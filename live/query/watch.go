@@ -160,6 +160,9 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 		inner.order = append(inner.order, row.OrderKey{Column: k, Bytes: exactkey.Of(s.table).Has(k), NullsFirst: s.table.Engine == row.SQLite})
 		keyed = keyed && pinned(where, k, true)
 	}
+	if q.testsRelated { // For the order, PostgreSQL would scan an index and test each row against a long list.
+		inner.order = nil
+	}
 	if timeless(where) && s.derived == nil {
 		plans.Of(inner).Implies = boundImplies
 	}

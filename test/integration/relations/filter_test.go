@@ -111,12 +111,13 @@ func newFilterWorld(t *testing.T, kind app.Kind, form ruleForm) *filterWorld {
 		check(t, w.DeclareEntity(entity))
 	}
 	for name, where := range map[string]string{"ofProject": "project_id = $p", "all": ""} {
+		junction := map[string]string{"ofProject": "VISIBLE issue_label", "all": "issue_label"}[name]
 		check(t, w.DeclareOver("issue", query.Definition{
 			Name: name, Where: where, Order: "id DESC", Page: query.Page{Size: filterPageSize},
 			Filter: append([]string{"labels.id", "labels.name", "notes.minutes", "assignee.name"}, issueFilterColumns...),
 			Sort:   []string{"priority", "due", "title", "urgent", "id", "comments", "assignee.name"},
 			Include: map[string]query.Include{
-				"labels":   {Many: "label", Through: "VISIBLE issue_label (issue_id, label_id)"},
+				"labels":   {Many: "label", Through: junction + " (issue_id, label_id)"},
 				"notes":    {Many: "comment", By: "issue_id", Where: "minutes < 3"},
 				"comments": {Count: "comment", By: "issue_id"},
 				"assignee": {One: "person", By: "assignee_id"},
