@@ -62,25 +62,30 @@ const filterPageSize = 4
 // filterWorld is an engine with lists and totals that take filters.
 type filterWorld struct {
 	*engine
-	db    *database
-	app   *app.Database
-	calls atomic.Int64 // of Table and Read
+	db  *database
+	app *app.Database
 }
 
-type describing struct {
-	feed.Database
-	calls *atomic.Int64
+// callsKey finds in a context the counter of the calls of [describing] that were made with it.
+type callsKey struct{}
+
+type describing struct{ feed.Database }
+
+func countCall(ctx context.Context) {
+	if calls, counts := ctx.Value(callsKey{}).(*atomic.Int64); counts {
+		calls.Add(1)
+	}
 }
 
 func (d describing) Read(ctx context.Context, f func(feed.Snapshot) error) error {
-	d.calls.Add(1)
+	countCall(ctx)
 	return d.Database.Read(ctx, f)
 }
 
 func (d describing) Unwrap() feed.Database { return d.Database }
 
 func (d describing) Table(ctx context.Context, name row.Name) (*row.Table, error) {
-	d.calls.Add(1)
+	countCall(ctx)
 	return d.Database.Table(ctx, name)
 }
 
@@ -98,7 +103,7 @@ func newFilterWorld(t *testing.T, kind app.Kind, form ruleForm) *filterWorld {
 			db.exec(fmt.Sprintf("GRANT SELECT ON %s TO colleague; ALTER TABLE %[1]s ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON %[1]s USING (%s)", table, rule.policy))
 		}
 	}
-	options := live.Options{Database: describing{db.Database, &w.calls}, Audit: -1, Debounce: time.Millisecond, Linger: -1, RowSecurity: clientRole}
+	options := live.Options{Database: describing{db.Database}, Audit: -1, Debounce: time.Millisecond, Linger: -1, RowSecurity: clientRole}
 	w.engine = &engine{t: t, Engine: run(t, options)}
 	for table, rule := range filterRules {
 		entity := live.Entity{Name: table, From: table, RowSecurity: true, EvaluatePolicies: form == evaluated}
@@ -353,17 +358,17 @@ func formNumber(n, value int) string {
 	return string(must(json.Marshal(object{"p": 1, "filter": object{"or": tests, "labels": object{"none": object{"id": 9}}}, "sort": []string{"due"}})))
 }
 
-// Each call of the database is a read of a result, and none reads the catalog.
+// The catalog is read with the context of the caller, and results with that of the engine.
 func TestNewFormReadsNoCatalog(t *testing.T) {
 	withFilters(t, func(t *testing.T, w *filterWorld) {
-		w.open("ofProject", formNumber(1, 2), 1)
-		w.settle()
-		others := func() int64 { return w.calls.Load() - int64(w.Stats().Reads) }
-		before := others()
-		w.open("ofProject", formNumber(2, 7), 1)
-		w.open("ofProject", `{"p":1,"filter":{"assignee":{"some":{}},"notes":{"none":{}}},"sort":["assignee.name","comments"]}`, 1)
-		if calls := others() - before; calls != 0 {
-			t.Errorf("new forms have made %d further calls", calls)
+		related := `{"p":1,"filter":{"assignee":{"some":{}},"notes":{"none":{}}},"sort":["assignee.name","comments"]}`
+		for i, input := range []string{formNumber(1, 2), formNumber(2, 7), related} {
+			var calls atomic.Int64
+			_, err := w.Acquire(context.WithValue(t.Context(), callsKey{}, &calls), "ofProject", json.RawMessage(input), json.RawMessage(claimsOf(1)))
+			check(t, err)
+			if compilesQuery := i == 0; (calls.Load() > 0) != compilesQuery {
+				t.Errorf("form %d has read the catalog %d times", i, calls.Load())
+			}
 		}
 	})
 }
