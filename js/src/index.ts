@@ -65,6 +65,7 @@ export {
   type Writing,
 } from './mutation.js'
 export { type PagedQuery, type PagedState, type PaginateOptions, paginate } from './paginate.js'
+export type { Filter, Sort } from './query/filter.js'
 export type { InitialRows } from './query/query.js'
 export type { QueryState } from './query/state.js'
 export type { BackoffOptions } from './socket/backoff.js'

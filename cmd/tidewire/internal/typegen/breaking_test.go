@@ -14,6 +14,7 @@ const notesModule = `export interface NotesRow {
   readonly tags: ReadonlyArray<{ readonly name: string; readonly hue: number }>
 }
 export const notes = defineQuery<{ ids: readonly number[]; order?: 'new' | 'old' }, NotesRow>('notes', { fingerprint: 'a' })
+export const table = defineQuery<{ filter?: tw.Filter<{ cost: number; size: 's' | 'm' }, { owners: { age: number; nick: string } }>; sort?: tw.Sort<'cost' | 'size'> }, object>('table')
 export const add = defineMutation<{ body: string; pin?: boolean }, { readonly key: number }, Entities>('add', { input: [{"name":"body","length":{"max":"80"}}] })
 export const sweep = defineMutation<tw.DeclaredInput<MutationTypes, 'sweep', tw.NoInput>, tw.DeclaredResult<MutationTypes, 'sweep', null>>('sweep')
 export const roomChannel = defineChannel('room.{id}')
@@ -33,6 +34,15 @@ func TestBreakingChanges(t *testing.T) {
 		{[]string{"{id}", "{room}"}, ""},
 		{[]string{"('add', {", "('create', { aliases: ['add'],"}, ""},
 		{[]string{"body:", "text:", `"body"`, `"text","aliases":["body"]`}, ""},
+		{[]string{"cost: number;", "cost: number | null; weight: number;"}, ""},
+		{[]string{"age: number;", "age: number; city: string;"}, ""},
+		{[]string{"{ owners:", "{ teams: { city: string }; owners:"}, ""},
+		{[]string{"'cost' |", "'cost' | 'weight' |"}, ""},
+		{[]string{"cost: number; ", ""}, `query "table": input filter.cost was removed`},
+		{[]string{"age: number; ", ""}, `query "table": input filter.owners.age was removed`},
+		{[]string{", { owners: { age: number; nick: string } }", ""}, `query "table": input filter.owners was removed`},
+		{[]string{"'s' | 'm'", "'s'"}, `query "table": input filter.size changed`},
+		{[]string{"'cost' | ", ""}, `query "table": input sort changed from 'cost' | 'size' to 'size'`},
 		{[]string{"'due-at'", "due"}, `query "notes": column due-at was removed`},
 		{[]string{"; readonly hue: number", ""}, `query "notes": column tags.hue was removed`},
 		{[]string{"id: number", "id: number | null"}, `query "notes": column id changed from number to number | null`},

@@ -85,7 +85,9 @@ func (m module) parseType(text string) (t tsType) {
 				return tsType{scalars: []string{"unknown"}}
 			}
 			return m.parseType(arguments[2])
-		case generic == "ReadonlyArray":
+		case strings.HasSuffix(generic, ".Filter"):
+			t.addFilter(generic, arguments)
+		case generic == "ReadonlyArray", strings.HasSuffix(generic, ".Sort"):
 			t.item = strings.TrimSuffix(rest, ">")
 		case strings.HasSuffix(part, "[]"):
 			t.item = strings.Trim(strings.TrimSuffix(strings.TrimPrefix(part, "readonly "), "[]"), "()")
@@ -110,6 +112,25 @@ func (t *tsType) addMembers(text string) {
 			continue
 		}
 		t.members = append(t.members, tsMember{name: strings.Trim(name, "'"), typ: typ, optional: optional})
+	}
+}
+
+// addFilter adds the columns and the includes of a filter as optional members. The type of an
+// include becomes a filter too, so that its columns are optional as well.
+func (t *tsType) addFilter(generic string, arguments []string) {
+	t.isObject = true
+	for i, argument := range arguments {
+		var listed tsType
+		if strings.HasPrefix(argument, "{") {
+			listed.addMembers(inside(argument))
+		}
+		for _, m := range listed.members {
+			m.optional = true
+			if i > 0 {
+				m.typ = generic + "<" + m.typ + ">"
+			}
+			t.members = append(t.members, m)
+		}
 	}
 }
 

@@ -1,0 +1,60 @@
+package typegen
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// choiceFields returns the members filter and sort of a query's input, if it declares them.
+func (t *typeModel) choiceFields(q *query.Query) (members []string) {
+	if len(q.FilterColumns()) > 0 {
+		members = append(members, "filter?: "+t.filterType(q))
+	}
+	if names := slices.Sorted(maps.Keys(q.SortOrderings())); len(names) > 0 {
+		members = append(members, "sort?: "+t.packageType("Sort")+"<"+TypeOf(row.Type{Kind: row.Enum, Labels: names})+">")
+	}
+	return members
+}
+
+// filterType returns the type of the input filter.
+func (t *typeModel) filterType(q *query.Query) string {
+	columns := map[string][]string{} // by include
+	for _, c := range q.FilterColumns() {
+		columns[c.Include] = append(columns[c.Include], t.filterField(entityOf(q, c.Include), c.Column))
+	}
+	arguments := objectOf(columns[""])
+	delete(columns, "")
+	var includes []string
+	for _, name := range slices.Sorted(maps.Keys(columns)) {
+		includes = append(includes, field(name, objectOf(columns[name]), false, false))
+	}
+	if includes != nil {
+		arguments += ", " + objectOf(includes)
+	}
+	return t.packageType("Filter") + "<" + arguments + ">"
+}
+
+// filterField returns a column of an entity with the type that rows give it, so that a filter takes
+// any value of a row.
+func (t *typeModel) filterField(entity string, c row.Column) string {
+	typ := TypeOf(c.Type)
+	if e := t.optimistic(entity); e != nil && e.temporary[c.Name] {
+		typ = orTemporary(typ)
+	}
+	e := t.entities[entity]
+	isKey := e != nil && slices.Contains(e.table.Key, e.table.Column(c.Name))
+	return field(c.Name, typ, false, !c.NotNull && !isKey)
+}
+
+// entityOf returns the entity of an include, or that of the query for an empty name.
+func entityOf(q *query.Query, include string) string {
+	for _, n := range q.Nested {
+		if n.Name == include {
+			return n.Entity
+		}
+	}
+	return q.Definition.Entity
+}
