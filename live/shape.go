@@ -66,12 +66,27 @@ func (en *Entry) Shape() (s Shape, ok bool) {
 	if tp.entity == "" {
 		return Shape{}, false
 	}
-	s = ShapeOf(en.Query())
+	q := en.Query()
+	s = ShapeOf(q)
+	declared := q
 	if tp.form != nil { // Its own where and order have the client's choices.
 		s.Fingerprint = fingerprintOf(&tp.form.of.def, &s)
+		declared = tp.form.declaredQuery()
+	}
+	// Only a served shape has marks, so that generated files do not depend on them.
+	if s.Where != nil {
+		s.Where = q.MarkedPredicate(declared, q.Definition.Name+" "+s.Fingerprint+" ")
 	}
 	s.Params, s.Policy = json.RawMessage(en.ident.text), tp.policy != nil
 	return s, true
+}
+
+// declaredQuery returns the query that a form narrows. It is nil while that is planned again.
+func (f *form) declaredQuery() *query.Query {
+	if p := f.of.plan.Load(); p != nil {
+		return p.q
+	}
+	return nil
 }
 
 // ShapeOf returns the shape of a query, without parameters.

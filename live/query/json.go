@@ -64,6 +64,17 @@ type PredicateNode struct {
 	Inner []InnerRows `json:"inner,omitempty"`
 	// Search describes an expression that is a text search, unless it is negated.
 	Search *PredicateSearch `json:"search,omitempty"`
+
+	// Only [Query.MarkedPredicate] sets the fields below.
+
+	// Rule means that the test comes from the entity's rule, which holds in all of its queries.
+	Rule bool `json:"rule,omitempty"`
+	// ID names a subquery of the declared condition. It selects the same rows in two results if the
+	// inputs in Reads are equal.
+	ID    string   `json:"id,omitempty"`
+	Reads []string `json:"reads,omitempty"`
+	// Filter means that the subquery is a some or a none of the client's filter.
+	Filter bool `json:"filter,omitempty"`
 }
 
 // PredicateSearch finds the words of a parameter in some columns. Without words it is true.
@@ -91,16 +102,25 @@ func columnOf(t row.Type) PredicateColumn {
 	return out
 }
 
+// Described returns the column as a predicate that tests it describes it.
+func (c FilterColumn) Described() PredicateColumn { return columnOf(c.Column.Type) }
+
 // Predicate returns the predicate for clients. It joins the conditions of the query, of its Visible
 // and of its entity.
-func (q *Query) Predicate() *Predicate {
+func (q *Query) Predicate() *Predicate { return q.predicate(nil) }
+
+// marker adds to the description of a leaf.
+type marker func(n *node, leaf *PredicateNode)
+
+// predicate calls mark, which may be nil, for each leaf in order.
+func (q *Query) predicate(mark marker) *Predicate {
 	p := &Predicate{Engine: q.Table.Engine.String(), Columns: map[string]PredicateColumn{}}
 	for i, c := range q.Table.Columns {
 		if q.Filter.Has(i) {
 			p.Columns[c.Name] = columnOf(c.Type)
 		}
 	}
-	p.Where = q.tree(q.where)
+	p.Where = q.markedTree(q.where, mark)
 	return p
 }
 
@@ -162,18 +182,29 @@ func (q *Query) ordering(keys []row.OrderKey) *Ordering {
 	return o
 }
 
-func (q *Query) tree(n *node) *PredicateNode {
+func (q *Query) tree(n *node) *PredicateNode { return q.markedTree(n, nil) }
+
+func (q *Query) markedTree(n *node, mark marker) *PredicateNode {
+	if n.leaf() {
+		leaf := q.describeLeaf(n)
+		if mark != nil {
+			mark(n, leaf)
+		}
+		return leaf
+	}
 	kids := withoutExactJoins(n.kids)
 	if len(kids) == 1 && len(n.kids) > 1 {
-		return q.tree(kids[0])
+		return q.markedTree(kids[0], mark)
 	}
-	out := &PredicateNode{Op: opNames[n.op], Escape: n.escape, Fold: n.fold}
+	out := &PredicateNode{Op: opNames[n.op]}
 	for _, kid := range kids {
-		out.Args = append(out.Args, q.tree(kid))
+		out.Args = append(out.Args, q.markedTree(kid, mark))
 	}
-	if !n.leaf() {
-		return out
-	}
+	return out
+}
+
+func (q *Query) describeLeaf(n *node) *PredicateNode {
+	out := &PredicateNode{Op: opNames[n.op], Escape: n.escape, Fold: n.fold}
 	if n.sub != nil || q.hasExpression(n) {
 		return q.opaque(n)
 	}
