@@ -4,8 +4,9 @@ import { createStore, type Observable } from '../held/observable.js'
 import type { Columns } from '../write/tx.js'
 import type { FailedWrite, Write } from '../local/write.js'
 import { canonical } from '../query/checksum.js'
-import type { SharedQuery } from '../query/query.js'
+import { queriesOf, type SharedQuery } from '../query/query.js'
 import type { ConnectionState } from '../socket/state.js'
+import { explain } from './explain.js'
 
 export interface InspectOptions {
   /** Shows what the user sees and does, too. Default false. */
@@ -54,6 +55,8 @@ export interface InspectedQuery {
   readonly version: number | undefined
   /** How many times its rows did not have the server's checksum. */
   readonly drifts: number
+  /** With `instant`: why it had no local answer when it last waited for the server. */
+  readonly notInstant?: string
   readonly values?: { readonly input: unknown; readonly rows: readonly Columns[]; readonly error: string | undefined }
 }
 
@@ -109,6 +112,18 @@ function createInspector(client: LinkedClient) {
   let noted = new Map<string, InspectedEvent>()
   let events: readonly InspectedEvent[] = []
 
+  const reasons = new WeakMap<SharedQuery, string>()
+
+  /** Returns why a query had no local answer. The reason stays once the server has answered. */
+  function whyNotInstant(query: SharedQuery): string | undefined {
+    const { _local: local } = link
+    if (query._provisional?.rows.length) reasons.delete(query)
+    else if (local?._instant && query._listening && query._lacksRows && query._status === 'loading') {
+      reasons.set(query, explain(query, queriesOf(client), local._store))
+    }
+    return reasons.get(query)
+  }
+
   /** Looks at everything, and notes what has another status than before. */
   function look(): Inspected {
     const before = noted
@@ -133,7 +148,9 @@ function createInspector(client: LinkedClient) {
       const { status, rows, error } = getSnapshot()
       const code = error?.code
       const since = note(`query ${canonical([name, input])}`, { what: 'query', name, status, code })
-      queries.push({ name, status, since, code, rows: rows.length, version: list?._version, drifts, values: { input, rows, error: error?.message } })
+      const notInstant = whyNotInstant(one as SharedQuery)
+      const values = { input, rows, error: error?.message }
+      queries.push({ name, status, since, code, rows: rows.length, version: list?._version, drifts, ...(notInstant && { notInstant }), values })
     })
 
     const { _outbox: outbox, _shown: shown = new Map<string, never>(), _store: store } = link._local ?? {}

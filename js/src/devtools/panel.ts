@@ -91,8 +91,8 @@ if (globalThis.customElements && !customElements.get('tidewire-devtools')) custo
 function lines({ connection, queries, outbox, records, events }: Inspected): Readonly<Record<string, readonly string[]>> {
   return {
     Connection: [line(connection.status, connection.code, `since ${time(connection.since)}`, connection.retryAt && `again at ${time(connection.retryAt)}`)],
-    'Live queries': queries.map(({ name, status, code, since, rows, version, drifts }) =>
-      line(`${name}: ${status}`, code, `since ${time(since)}`, `${rows} rows`, version && `version ${version}`, drifts && `${drifts} drifts`),
+    'Live queries': queries.map(({ name, status, code, since, rows, version, drifts, notInstant }) =>
+      line(`${name}: ${status}`, code, `since ${time(since)}`, `${rows} rows`, version && `version ${version}`, drifts && `${drifts} drifts`, notInstant && `not instant. ${notInstant}`),
     ),
     Writes: outbox.writes.map(({ name, status, code, at, tries }) => line(`${name}: ${status}`, code, `made at ${time(at)}`, tries && `${tries} tries`)),
     'Not as the server has them': records.map(({ record, writes }) => `${record}: ${writes.join(', ')}`),

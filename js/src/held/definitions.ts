@@ -1,5 +1,5 @@
 import type { RecordId, RecordRef } from '../write/tx.js'
-import type { Order } from '../match/index.js'
+import type { ColumnType, Order } from '../match/index.js'
 import type { Shape } from '../socket/frames.js'
 
 /** What a channel carries. A member left out is `unknown`. */
@@ -49,6 +49,10 @@ interface Template {
   /** The optional inputs. */
   readonly defaults?: QueryInput
   readonly orders?: Readonly<Record<string, Order>>
+  /** The query's own columns that the input `filter` may test. */
+  readonly filter?: Readonly<Record<string, ColumnType>>
+  /** The ascending order for each name that the input `sort` may use. */
+  readonly sort?: Readonly<Record<string, Order>>
   /** Default: the `shape` of the query. */
   readonly shape?: Omit<Shape, 'params'>
 }
@@ -63,6 +67,8 @@ export interface QueryRef<Row = AnyRow> {
   readonly template?: Template | null
   /** Names the row type. A stored result with another fingerprint, or none, is not shown. */
   readonly fingerprint?: string
+  /** The keys that the query declares. Equal values of these inputs share a subscription. */
+  readonly reserved?: readonly ('filter' | 'sort')[]
   /** Only for the type checker. */
   readonly row?: Row
 }
@@ -94,7 +100,7 @@ export function defineChannel<const Pattern extends string>(pattern: Pattern): C
  * client.query(board({ list: 7 }))
  * ```
  */
-export function defineQuery<Input = QueryInput, Row = AnyRow>(query: string, options?: Pick<QueryRef, 'shape' | 'fingerprint' | 'template'>): QueryDefinition<Input, Row> {
+export function defineQuery<Input = QueryInput, Row = AnyRow>(query: string, options?: Pick<QueryRef, 'shape' | 'fingerprint' | 'template' | 'reserved'>): QueryDefinition<Input, Row> {
   return ((input?: QueryInput) => ({ query, input, ...options })) as never
 }
 

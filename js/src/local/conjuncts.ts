@@ -1,6 +1,7 @@
 /** Splits a condition at AND, with its parameters bound, so that two conditions can be compared. */
 import { match, type Predicate, type PredicateNode, type PredicateValue } from '../match/index.js'
 import { canonical } from '../query/checksum.js'
+import { asSet } from '../query/spelling.js'
 import type { Shape } from '../socket/frames.js'
 import { isTemporary } from '../write/temporary.js'
 import type { Columns, RecordId } from '../write/tx.js'
@@ -10,8 +11,10 @@ import { cached } from './record-set.js'
 import { searchFor, wordsOf } from './words.js'
 
 export interface Conjunct {
-  /** Equal for tests that select the same rows. A test that is not exact has none. */
+  /** Equal for tests that select the same rows. Only exact tests and named subqueries have one. */
   readonly _text: string | undefined
+  /** It comes from the entity's rule. */
+  readonly _isRule: boolean
   /** The columns that it reads. Undefined if the page cannot even guess it. */
   readonly _columns: readonly string[] | undefined
   /** If it is `column = value`. */
@@ -39,14 +42,17 @@ function simplified(node: PredicateNode, where: Predicate, params: Columns): Pre
 const split = (node: PredicateNode): PredicateNode[] => (node.op === 'and' ? (node.args ?? []).flatMap(split) : [node])
 
 function spelled(node: PredicateNode, params: Columns): unknown[] {
+  if (node.id) return [node.id, node.reads?.map((name) => params[name])]
   const values = node.list ? params[node.list] : node.values?.map((value) => boundValue(value, params))
   const args = node.args?.map((arg) => spelled(arg, params))
-  return [node.op, node.column, node.other, node.escape, node.fold, boundValue(node, params), values, args]
+  const set = Array.isArray(values) ? asSet(values.map((value) => value ?? null)) : values
+  return [node.op, node.column, node.other, node.escape, node.fold, boundValue(node, params), set, args]
 }
 
 function conjunct(node: PredicateNode, where: Predicate, params: Columns): Conjunct {
   const leaves = leavesOf(node)
   const isExact = leaves.every(({ exact }) => exact !== false)
+  const isComparable = leaves.every(({ exact, id }) => exact !== false || id)
   const isOpaque = leaves.some(({ op, search }) => /(set|expression|contains)$/.test(op) && !search)
   const named = leaves.flatMap(({ column, other, search }) => [column, other, ...(search?.columns ?? [])])
   const columns = [...new Set(named)].filter((column) => column !== undefined)
@@ -64,7 +70,8 @@ function conjunct(node: PredicateNode, where: Predicate, params: Columns): Conju
     return columns.length === 1 ? cached(verdicts, row[column], guess) : guess()
   }
   return {
-    _text: isExact ? canonical(spelled(node, params)) : undefined,
+    _text: isComparable ? canonical(spelled(node, params)) : undefined,
+    _isRule: leaves.every(({ rule }) => rule),
     _columns: isOpaque ? undefined : columns,
     _fixes: fixes ? { _column: column, _value: value } : undefined,
     _passes: passes,
@@ -84,9 +91,12 @@ export function conjunctsOf(shape: Shape): readonly Conjunct[] {
 
 const isAmong = ({ _text }: Conjunct, shape: Shape) => !!_text && conjunctsOf(shape).some((one) => one._text === _text)
 
-/** Whether each row that meets a query's condition meets a source's. */
+/**
+ * Whether each row of a query meets the condition of a source with the same entity. The entity's
+ * rule holds for the query too, although a template leaves it out.
+ */
 export const contains = (source: Shape, query: Shape): boolean =>
-  conjunctsOf(source).every((one) => isAmong(one, query))
+  conjunctsOf(source).every((one) => one._isRule || isAmong(one, query))
 
 /** The tests of a query that the rows of some sources are not known to pass. */
 export const remaining = (query: Shape, sources: readonly Shape[]): Conjunct[] =>

@@ -12,14 +12,21 @@ import { isTemporary } from '../write/temporary.js'
 import type { Columns } from '../write/tx.js'
 import { searchFor } from './words.js'
 
-function relax(node: PredicateNode, params: Columns, row: Columns): PredicateNode {
+/** Returns a text in lower case. SQLite and the C collation know only the case of ASCII letters. */
+function folded(text: unknown, { engine, columns }: Predicate, column = ''): string {
+  const type = columns[column]
+  const isAscii = engine === 'sqlite' || (type?.type === 'text' && !type.collation)
+  return isAscii ? String(text).replace(/[A-Z]+/g, (letters) => letters.toLowerCase()) : String(text).toLowerCase()
+}
+
+function relax(node: PredicateNode, where: Predicate, params: Columns, row: Columns): PredicateNode {
   if (node.search) return { op: 'const', value: searchFor(node.search, params)(row) }
   const [text, part] = [row[node.column ?? ''], params[node.param ?? '']]
   if (node.op.endsWith('substring') && text !== undefined) {
-    const found = String(text).toLowerCase().includes(String(part).toLowerCase())
+    const found = folded(text, where, node.column).includes(folded(part, where, node.column))
     return { op: 'const', value: text !== null && part !== null && found === (node.op === 'substring') }
   }
-  return { ...node, exact: true, ...(node.args && { args: node.args.map((arg) => relax(arg, params, row)) }) }
+  return { ...node, exact: true, ...(node.args && { args: node.args.map((arg) => relax(arg, where, params, row)) }) }
 }
 
 /** Like `match`, but also evaluates tests that depend on the locale, such as ILIKE. */
@@ -31,7 +38,7 @@ export function guessMatch({ where, params }: { where?: Predicate | undefined; p
   const known = Object.fromEntries(
     Object.entries(row).map(([column, value]) => [column, isTemporary(value) ? null : value]),
   )
-  return match({ ...where, where: relax(where.where, params ?? {}, known) }, params, known)
+  return match({ ...where, where: relax(where.where, where, params ?? {}, known) }, params, known)
 }
 
 export type Comparison = (a: Columns, b: Columns) => number

@@ -79,7 +79,9 @@ export function passes(context: Context, level: AnyLevel, params: Columns, candi
   function predict(leaf: PredicateNode): PredicateNode {
     if (leaf.op !== 'set' && leaf.op !== 'not set') return leaf
     const found = findsRows(context, level, leaf, row, isNew)
-    return found === undefined ? leaf : constant(found === (leaf.op === 'set'))
+    if (found !== undefined) return constant(found === (leaf.op === 'set'))
+    // A row never enters a filtered list on a guess about its `some` or `none`.
+    return leaf.filter && !candidate._held ? constant(false) : leaf
   }
   const filter = filterOf(level)
   const where = filter && { ...filter, where: mapLeaves(filter.where, predict) }

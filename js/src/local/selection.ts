@@ -28,8 +28,10 @@ function comparisonOf(store: Store, shape: Shape, order: Shape['order']): Compar
   return order && guessOrder(order, (row) => turns.get(nameIn(shape, row)) ?? -1)
 }
 
+type Test = Pick<Conjunct, '_passes'>
+
 /** The first rows that pass some tests. Without `compare`, the rows are sorted already. */
-function* scan(rows: Iterable<Columns>, tests: readonly Conjunct[], size: number, compare?: Comparison): Selection {
+function* scan(rows: Iterable<Columns>, tests: readonly Test[], size: number, compare?: Comparison): Selection {
   let found: Columns[] = []
   let edge: Columns | undefined
   let count = 0
@@ -48,6 +50,21 @@ function* scan(rows: Iterable<Columns>, tests: readonly Conjunct[], size: number
   return compare ? found.sort(compare).slice(0, size) : found
 }
 
+/**
+ * Makes the test whether the entity's rule still shows a record, which a pending write may have
+ * changed. A template lacks the rule, so it comes from the held results.
+ */
+function ruleOf(store: Store, shape: Shape): (row: Columns) => boolean {
+  const held = store._results._sources(shape.of).flatMap(({ _query: { _shape } }) => _shape ?? [])
+  const tests = held.flatMap((one) => (one.of === shape.of ? conjunctsOf(one) : []))
+  const rules = tests.filter(({ _isRule, _text }) => _isRule && _text)
+  const written = store._changed({}, shape.of)
+  return (row) =>
+    !written.size ||
+    !written.has(nameIn(shape, row)) ||
+    rules.every(({ _columns, _passes }) => _columns?.some((column) => row[column] === undefined) || _passes(row))
+}
+
 /** The record with a key, from any result or write, if it meets the rest of the condition. */
 function lookUp(store: Store, shape: Shape, id: RecordId): Columns | undefined {
   const { of } = shape
@@ -55,7 +72,7 @@ function lookUp(store: Store, shape: Shape, id: RecordId): Columns | undefined {
   const holders = store._results._sources(of).filter(({ _indexes }) => _indexes.some((index) => index._get(name)))
   const written = store._changed({}, of).get(name)
   const row = (written || holders.length > 0) && store._complete(shape, { of, id, row: store._get(of, id) ?? null })
-  if (!row) return undefined
+  if (!row || !ruleOf(store, shape)(row)) return undefined
   // A list that has the row vouches for the tests of columns that the page does not see.
   const lists = holders.flatMap(({ _query: { _shape }, _indexes }) =>
     _shape?.of === of && _indexes[0]?._get(name) ? [_shape] : [],
@@ -76,9 +93,15 @@ interface Proof {
   readonly _isWhole: boolean
 }
 
-function prove(shape: Shape, source: SharedQuery): Proof | undefined {
+/** What keeps a source from answering a query. */
+export type Obstacle = 'rules' | 'tests' | 'columns' | 'limit'
+
+/** Returns how a source answers a query, or why it does not. */
+export function prove(shape: Shape, source: SharedQuery): Proof | Obstacle {
   const { _shape: held, _list: list } = source
-  if (!list || held?.of !== shape.of || held.policy || held.restricted || !contains(held, shape)) return undefined
+  if (!list || held?.of !== shape.of) return 'columns'
+  if (held.policy || held.restricted) return 'rules'
+  if (!contains(held, shape)) return 'tests'
   const tests = remaining(shape, [held])
   const columns = ownColumns(held)
   const has = (member: string) =>
@@ -88,19 +111,20 @@ function prove(shape: Shape, source: SharedQuery): Proof | undefined {
   const sorted = shape.order?.keys.map(({ column, include = column }) => include) ?? []
   const isSorted = same(held.order?.keys, shape.order?.keys)
   const needed = [...ownColumns(shape), ...sorted.filter((member) => !isSorted || shape.include?.[member])]
-  if (!needed.every(has) || !tests.every(({ _columns }) => _columns?.every(has))) return undefined
+  if (!needed.every(has) || !tests.every(({ _columns }) => _columns?.every(has))) return 'columns'
   source._catchUp?.()
   const rows = source._shown ?? list._rows
   // A correction may have taken rows out of a list that was full.
   const isWhole = !held.limit || (list._epoch !== CORRECTED && Math.max(rows.length, list._rows.length) < held.limit)
-  return isWhole || isSorted ? { _rows: rows, _tests: tests, _isSorted: isSorted, _isWhole: isWhole } : undefined
+  return isWhole || isSorted ? { _rows: rows, _tests: tests, _isSorted: isSorted, _isWhole: isWhole } : 'limit'
 }
 
 /** The rows that one source proves to be the answer, or its beginning. */
 export function* proven(store: Store, shape: Shape): Selection {
   const keys = fixedKeys(shape)
   if (keys) return keys.flatMap<Columns>((id) => lookUp(store, shape, id) ?? []).slice(0, 1)
-  const proofs = store._results._sources(shape.of).flatMap(({ _query }) => prove(shape, _query as SharedQuery) ?? [])
+  const attempts = store._results._sources(shape.of).map(({ _query }) => prove(shape, _query as SharedQuery))
+  const proofs = attempts.filter((attempt) => typeof attempt === 'object')
   const size = sizeOf(shape)
   let longest: readonly Columns[] = []
   // A sorted source is the cheapest, because its scan ends with the page.
@@ -118,5 +142,6 @@ export function* matching(store: Store, shape: Shape): Selection {
   // Only the database can rank a search.
   const keys = shape.order?.keys.filter(({ column }) => column !== 'relevance' || shape.columns.includes(column)) ?? []
   const compare = comparisonOf(store, shape, shape.order && { ...shape.order, keys })
-  return yield* scan(store._all(shape), conjunctsOf(shape), sizeOf(shape), compare)
+  const tests = [...conjunctsOf(shape), { _passes: ruleOf(store, shape) }]
+  return yield* scan(store._all(shape), tests, sizeOf(shape), compare)
 }

@@ -48,6 +48,13 @@ export interface PredicateNode extends PredicateValue {
   readonly search?: { readonly columns: readonly string[]; readonly param: string }
   /** Of a subquery over one table: the entities of that table. */
   readonly inner?: readonly InnerRows[]
+  /** The test comes from the entity's rule, which holds in all of its queries. */
+  readonly rule?: boolean
+  /** Of a declared subquery: it selects the same rows wherever the inputs in `reads` are equal. */
+  readonly id?: string
+  readonly reads?: readonly string[]
+  /** The subquery is a `some` or a `none` of the input `filter`. */
+  readonly filter?: boolean
 }
 
 /** The records of an entity that a subquery finds for a row. */

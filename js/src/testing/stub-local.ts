@@ -1,12 +1,14 @@
 import type { LinkedClient } from '../client.js'
 import { TidewireError } from '../error.js'
 import type { LocalOption } from '../link.js'
+import { choicesOf, filtered, sorted } from '../local/choices.js'
 import { createLocal } from '../local/local.js'
 import { createOutbox } from '../local/outbox.js'
 import type { LocalOptions } from '../local/types.js'
 import type { OutboxStorage, Outcome, Write } from '../local/write.js'
 import { queriesOf } from '../query/query.js'
 import type { Shape } from '../socket/frames.js'
+import type { Columns } from '../write/tx.js'
 
 type Run = (mutation: string, input: unknown) => Promise<unknown>
 
@@ -40,11 +42,15 @@ export function stubLocal(options: LocalOptions, run: Run): LocalOption {
 
 /** The shape that a server would send for a query: that of its definition, with the values. */
 export function shapeOf(client: LinkedClient, query: string, input: unknown, actor: object): Shape | undefined {
-  const shape = queriesOf(client).find(({ name, _declared }) => name === query && _declared)?._declared
+  const defined = queriesOf(client).find(({ name, _declared }) => name === query && _declared)
+  const { _declared: shape, _template: template } = defined ?? {}
   if (!shape) return undefined
   const valueAt = (path: string) =>
     path.split('.').reduce<unknown>((value, name) => Object(value)[name], { ...(input as object), actor })
   const params = Object.entries(shape.params ?? {}).map(([name, value]) => [name, valueAt(name) ?? value])
   const claims = Object.entries(actor).map(([name, value]) => [`actor.${name}`, value])
-  return { ...shape, params: Object.fromEntries([...claims, ...params]) }
+  const given: Columns = Object(input)
+  const [filter, sort] = choicesOf(shape, template, given)
+  const narrowed = filtered({ ...shape, params: Object.fromEntries([...claims, ...params]) }, template, filter)
+  return narrowed && sorted(narrowed, template, sort, given.order)
 }

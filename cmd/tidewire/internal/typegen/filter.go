@@ -19,6 +19,32 @@ func (t *typeModel) choiceFields(q *query.Query) (members []string) {
 	return members
 }
 
+// reservedInputs returns those of filter and sort that a query declares.
+func reservedInputs(q *query.Query) (names []string) {
+	if len(q.Definition.Filter) > 0 {
+		names = append(names, "filter")
+	}
+	if len(q.Definition.Sort) > 0 {
+		names = append(names, "sort")
+	}
+	return names
+}
+
+// ownFilterColumns returns the listed columns that are not those of an include. It returns nil if
+// the query declares no filter.
+func ownFilterColumns(q *query.Query) map[string]query.PredicateColumn {
+	if len(q.Definition.Filter) == 0 {
+		return nil
+	}
+	columns := map[string]query.PredicateColumn{}
+	for _, c := range q.FilterColumns() {
+		if c.Include == "" {
+			columns[c.Column.Name] = c.Described()
+		}
+	}
+	return columns
+}
+
 // filterType returns the type of the input filter.
 func (t *typeModel) filterType(q *query.Query) string {
 	columns := map[string][]string{} // by include

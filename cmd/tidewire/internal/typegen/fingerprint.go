@@ -35,6 +35,9 @@ func (t *typeModel) queryOptions(q *query.Query, c config.Query) string {
 	if t.edition < wholeResponses {
 		options = append(options, fingerprintOption(t.withoutLocal().rowInterface("", c.Entity, q.Table, q.Columns, q.Nested...)))
 	}
+	if names := reservedInputs(q); names != nil {
+		options = append(options, "reserved: "+literal(names))
+	}
 	shape, hasShape := offlineShape(q, c)
 	if t.local && hasShape {
 		if t.edition >= wholeResponses {

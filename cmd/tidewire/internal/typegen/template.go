@@ -14,6 +14,10 @@ type template struct {
 	// Defaults has the optional inputs. One without a default is null.
 	Defaults map[string]json.RawMessage `json:"defaults,omitempty"`
 	Orders   map[string]*query.Ordering `json:"orders,omitempty"`
+	// Filter has the query's own columns that a filter may test. It is nil without that key.
+	Filter map[string]query.PredicateColumn `json:"filter,omitzero"`
+	// Sort has the ascending order for each name that a sort may use.
+	Sort map[string]*query.Ordering `json:"sort,omitempty"`
 	// Shape is nil if the definition has it as an option of its own.
 	Shape *live.Shape `json:"shape,omitempty"`
 }
@@ -31,6 +35,8 @@ func templateOf(q *query.Query, c config.Query, hasShape bool) *template {
 			t.Defaults[p.Name] = q.Definition.Input[p.Name].Default
 		}
 	}
+	t.Filter = ownFilterColumns(q)
+	t.Sort = q.SortOrderings()
 	if !hasShape {
 		t.Shape = &shape
 	}

@@ -332,6 +332,28 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
   // A page without a framework does that by itself.
   describe.runIf(hydrate)('what hooks add', () => {
     // Shows K11.
+    it('a new object with an equal filter keeps its subscription', async () => {
+      const world = new World()
+      const cards = defineQuery<{ filter: object; sort?: string[] }, Card>('board', { reserved: ['filter', 'sort'] })
+      const inputs = {
+        a: () => ({ filter: { n: { in: ['x', 'y'], not: 'z' }, or: [{ id: 1, pos: 0 }] } }),
+        b: () => ({ sort: [], filter: { or: [{ pos: 0, id: 1 }], id: { lt: undefined }, pos: undefined, n: { not: 'z', in: ['y', 'x'] } } }),
+      }
+      const Page: Component = ({ useLiveQuery }, spelling) => {
+        const query = useLiveQuery(() => cards(inputs[spelling() as 'a' | 'b']()))
+        return () => `${spelling()} ${query.status} ${query.rows.map(({ n }) => n)}`
+      }
+      const table = new Table()
+      table.put(1, 'x', 0)
+      await mount(Page, 'a')
+      const socket = await connected(world)
+      await act(() => table.answer(socket))
+      await mount(Page, 'b')
+      await pass(0)
+      expect(text()).toBe('b live x')
+      expect(socket.sent.filter(({ type }) => String(type).endsWith('subscribe'))).toMatchObject([{ type: 'subscribe', input: inputs.a() }])
+    })
+
     it('keepPrevious shows the rows of the last input until the new ones come, and never those of another user', async () => {
       const world = new World({ token: async () => 't' })
       const Page: Component = ({ useLiveQuery }, list) => {
