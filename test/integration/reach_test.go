@@ -200,7 +200,7 @@ func TestSubscribedHasTheShape(t *testing.T) {
 	})
 	c := s.connect()
 	const want = `{"of":"card","key":["id"],"columns":["id","title"],` +
-		`"where":{"engine":"postgresql","columns":{"list":{"type":"text"},"org":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"list","param":"list"},{"op":"is not distinct","column":"org","param":"actor.id"}]}},` +
+		`"where":{"engine":"postgresql","columns":{"list":{"type":"text"},"org":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"list","param":"list"},{"op":"is not distinct","column":"org","param":"actor.id","rule":true}]}},` +
 		`"order":{"engine":"postgresql","columns":[{"name":"title","type":"text"},{"name":"id","type":"int"}],"keys":[{"column":"title","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},` +
 		`"limit":3,"params":{"actor.id":null,"list":"7"}}`
 	ask := func(more string, want string) {
