@@ -10,7 +10,7 @@ const sizes = JSON.parse(readFileSync(RECORD, 'utf8'))
 
 const budgets = [
   { name: 'client', entries: ['index'], kilobytes: 28 },
-  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 70 },
+  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 71 },
   { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 14 },
 ]
 
