@@ -331,7 +331,6 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
 
   // A page without a framework does that by itself.
   describe.runIf(hydrate)('what hooks add', () => {
-    // Shows K11.
     it('a new object with an equal filter keeps its subscription', async () => {
       const world = new World()
       const cards = defineQuery<{ filter: object; sort?: string[] }, Card>('board', { reserved: ['filter', 'sort'] })
@@ -354,6 +353,7 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
       expect(socket.sent.filter(({ type }) => String(type).endsWith('subscribe'))).toMatchObject([{ type: 'subscribe', input: inputs.a() }])
     })
 
+    // Shows K11.
     it('keepPrevious shows the rows of the last input until the new ones come, and never those of another user', async () => {
       const world = new World({ token: async () => 't' })
       const Page: Component = ({ useLiveQuery }, list) => {
