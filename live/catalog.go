@@ -144,7 +144,8 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 	return nil
 }
 
-// recordForForms asks for what only a filter or a sort may need to know about the tables of a query.
+// recordForForms asks for what only a filter or a sort may need to know about the tables of a
+// query.
 func (r *resolved) recordForForms(own *row.Table) {
 	if len(r.tables) == 0 {
 		return

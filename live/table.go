@@ -84,7 +84,8 @@ func newPlan(tp *template, t *table, q *query.Query) *plan {
 	return p
 }
 
-// shareShapeLocked gives a new plan the shape of another that has the same columns, if there is one.
+// shareShapeLocked gives a new plan the shape of another that has the same columns, if there is
+// one.
 func (t *table) shareShapeLocked(p *plan) {
 	for _, o := range t.plans {
 		if o.q.Table == p.q.Table && slices.Equal(o.shape.columns, p.q.Columns) && slices.Equal(o.reads, p.reads) {

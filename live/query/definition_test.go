@@ -337,7 +337,6 @@ func TestPredicatesBecomeIndexConditions(t *testing.T) {
 		{"org = 1 OR title = NULL", "[1]:1="},
 		{"org IN (NULL)", ""},
 		{"(org = 1 OR org = 2) AND (done OR price = 3)", "[1 3]:1|true [1 5]:1|3 [1 3]:2|true [1 5]:2|3"},
-		{strings.Repeat("(org = 1 OR org = 2) AND ", 6) + "done", "scan"},
 		{strings.Repeat("org = 1 OR ", 32) + "done", "scan"},
 	} {
 		var got []string

@@ -18,10 +18,10 @@ import (
 //
 //	{"state": {"in": ["open"]}, "or": [{"assignee": 7}, {"assignee": null}]}
 //
-// that is ("assignee" = $filter.v1 OR "assignee" IS NULL) AND "state" IN $filter.v2, and the values
-// join the input under those names. A condition consists of declared names and numbered parameters,
-// so no text of a client reaches SQL. Members are read in the order of their names, so equal
-// filters have equal conditions.
+// that is (("assignee" = $filter.v1) OR ("assignee" IS NULL)) AND "state" IN $filter.v3, and the
+// values join the input under those names. A condition consists of declared names and numbered
+// parameters, so no text of a client reaches SQL. Members are read in the order of their names, so
+// equal filters have equal conditions.
 
 // Bounds of a filter.
 const (
@@ -117,21 +117,23 @@ func (p *filterParser) list(path, operator string, raw json.RawMessage, in *filt
 	if len(filters) > maxFilterTests {
 		return nil, fmt.Errorf("%s: a filter has at most %d tests", path, maxFilterTests)
 	}
-	var all, branches []string
+	var branches []string
 	for i, filter := range filters {
 		parts, err := p.filter(fmt.Sprintf("%s[%d]", path, i), filter, in, level+1)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, parts...)
-		if parts == nil {
-			parts = []string{"TRUE"}
+		// The parentheses keep apart filters that a client takes for different ones, since it may
+		// subscribe to each result only once.
+		if parts != nil {
+			branches = append(branches, "("+strings.Join(parts, " AND ")+")")
+		} else if operator == "OR" {
+			branches = append(branches, "TRUE")
 		}
-		branches = append(branches, strings.Join(parts, " AND "))
 	}
 	switch {
 	case operator == "AND":
-		return all, nil
+		return branches, nil
 	case branches == nil:
 		return []string{"FALSE"}, nil
 	}
@@ -222,7 +224,8 @@ func canonicalValue(p param, raw json.RawMessage) (json.RawMessage, error) {
 	return p.scalar(nil, raw)
 }
 
-// canonicalSet returns a list sorted and without repeated values, so that equal sets share a result.
+// canonicalSet returns a list sorted and without repeated values, so that equal sets share a
+// result.
 func canonicalSet(p param, raw json.RawMessage) (json.RawMessage, error) {
 	var items []json.RawMessage
 	if raw[0] != '[' || json.Unmarshal(raw, &items) != nil {

@@ -7,9 +7,10 @@ import (
 	"github.com/tidewire/tidewire/live/internal/plans"
 )
 
-// A filter or a sort changes no include. So the forms of a declared query take its compiled includes
-// and compile none. That is most of the work, and the engine keeps related rows once for each
-// compiled include: a new form then finds them in memory, and a change is applied to them once.
+// A filter or a sort changes no include. So the forms of a declared query take its compiled
+// includes and compile none. That is most of the work, and the engine keeps related rows once for
+// each compiled include: a new form then finds them in memory, and a change is applied to them
+// once.
 
 // includeLender has the includes of a declared query for its forms. It may be used concurrently.
 type includeLender struct {

@@ -162,7 +162,9 @@ func TestEqualFiltersHaveOneInput(t *testing.T) {
 	for _, equal := range [][]string{
 		{`"limit":1`, `"filter":null,"sort":null`, `"filter":{},"sort":[]`, `"filter":{"state":{},"and":[{}]}`},
 		{`"filter":{"state":{"in":["a","b"]},"done":true}`, `"filter":{ "done": true, "state": {"in": ["b", "a", "b"]} }`},
-		{`"filter":{"state":"a"}`, `"filter":{"and":[{"state":"a"}]}`},
+		{`"filter":{"state":"a"}`},
+		{`"filter":{"and":[{"state":"a"}]}`, `"filter":{"and":[{},{"state":"a"}]}`},
+		{`"filter":{"or":[{"state":"a"}]}`},
 		{`"filter":{"title":"a"}`},
 		{`"filter":{"state":{"not":"a"}}`},
 		{`"sort":["due"]`},

@@ -338,8 +338,8 @@ func (b *bound) eval(r row.Row) Truth {
 	return truth(c >= 0)
 }
 
-// containsInASCII decides a leaf with byLocale for a value. Unknown means that only the database can
-// tell. Every locale folds ASCII letters alike, except that Turkish keeps I apart from i.
+// containsInASCII decides a leaf with byLocale for a value. Unknown means that only the database
+// can tell. Every locale folds ASCII letters alike, except that Turkish keeps I apart from i.
 func (b *bound) containsInASCII(v row.Value) Truth {
 	switch {
 	case v.IsNull():
