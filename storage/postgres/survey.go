@@ -50,6 +50,8 @@ SELECT json_build_object('roles', ` + clientRoles("true") + `, 'user', current_u
 		WHERE indrelid = c.oid AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL
 		AND NOT EXISTS (SELECT FROM pg_attribute JOIN pg_collation l ON l.oid = attcollation
 			WHERE attrelid = indrelid AND attnum = ANY (indkey) AND NOT collisdeterministic)),
+	'indexes', (SELECT json_agg(` + columns("indrelid", "(indkey::int2[])[0:indnkeyatts - 1]") + ` ORDER BY indexrelid) FROM pg_index
+		WHERE indrelid = c.oid AND indisvalid AND indpred IS NULL AND pg_index_column_has_property(indexrelid, 1, 'orderable')),
 	'view', CASE c.relkind WHEN 'v' THEN pg_get_viewdef(c.oid) END,
 	'invoker', ` + invoker + `,
 	'triggers', ARRAY(SELECT DISTINCT tgfoid::regproc::text FROM pg_trigger WHERE NOT tgisinternal

@@ -70,8 +70,25 @@ func (c *conn) survey(t *survey.Table) error {
 		key := &t.ForeignKeys[len(t.ForeignKeys)-1]
 		key.Columns, key.Targets = append(key.Columns, k[2].Text()), append(key.Targets, k[3].Text())
 	}
+	if t.Indexes, err = c.indexColumns(t.Table); err != nil {
+		return err
+	}
 	t.Def = s.table
 	return nil
+}
+
+// indexColumns returns the [survey.Table.Indexes] of a table. A rowid key has no index.
+func (c *conn) indexColumns(table string) (indexes [][]string, err error) {
+	columns, err := c.all(`SELECT i.seqno, coalesce(i.name, '') FROM pragma_index_list(?) l, pragma_index_info(l.name) i
+		WHERE NOT l.partial ORDER BY l.name, i.seqno`, table)
+	for _, column := range columns {
+		if column[0].Int() == 0 {
+			indexes = append(indexes, nil)
+		}
+		last := len(indexes) - 1
+		indexes[last] = append(indexes[last], column[1].Text())
+	}
+	return indexes, err
 }
 
 // SchemaVersion returns a text that changes with the application's schema.

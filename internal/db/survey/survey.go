@@ -59,6 +59,7 @@ type Table struct {
 	Columns     map[string]Column
 	ForeignKeys []ForeignKey
 	Unique      [][]string // PostgreSQL: the columns of each unique index that has only columns, and all rows
+	Indexes     [][]string // the columns of each ordered index of all rows; an expression is ""
 	View        string     // the SELECT of a view
 	Triggers    []string   // the functions of its triggers, with their schemas
 	Firings     []Firing   // PostgreSQL: when those triggers fire; disabled ones are left out
