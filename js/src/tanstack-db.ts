@@ -21,6 +21,7 @@ import { type Client, theClient } from './client.js'
 import type { QueryRef } from './held/definitions.js'
 import { isTemporary } from './write/temporary.js'
 import type { MutationDefinition, MutationRef } from './mutation.js'
+import { syncOnDemand } from './tanstack-db-subsets.js'
 
 /** A mutation; or a function that gives a write, for a mutation with another input. */
 export type CollectionWrite = (...input: never[]) => MutationRef
@@ -37,6 +38,11 @@ export interface TidewireCollection<Row extends object, Key extends string | num
   readonly update?: CollectionWrite | undefined
   /** Gets the primary key. */
   readonly delete?: CollectionWrite | undefined
+  /**
+   * With `on-demand`, it has only the rows that queries of TanStack DB ask for. The query must list
+   * their columns under `filter` and `sort`. Default: `eager`, which loads the query's result.
+   */
+  readonly syncMode?: 'eager' | 'on-demand' | undefined
   /** Default: the newest client that the page has made. */
   readonly client?: Client | undefined
 }
@@ -49,9 +55,11 @@ export function tidewireCollectionOptions<Row extends object, Key extends string
   query,
   getKey,
   client,
+  syncMode,
   ...writes
 }: TidewireCollection<Row, Key>): CollectionConfig<Row, Key> {
-  const { query: find, mutate, _link: link } = theClient(client)
+  const owner = theClient(client)
+  const { query: find, mutate, _link: link } = owner
   if (!link._local && (writes.insert || writes.update || writes.delete)) throw new Error('tidewire: a collection with writes needs a client with local')
 
   const handler = (write: CollectionWrite | undefined, inputOf: (change: { readonly original: Columns; readonly modified: Columns; readonly changes: Columns }, mutation: Partial<MutationDefinition>) => Columns) =>
@@ -62,6 +70,7 @@ export function tidewireCollectionOptions<Row extends object, Key extends string
 
   return {
     getKey,
+    ...(syncMode && { syncMode }),
     ...({
       onInsert: handler(writes.insert, ({ modified }, { options }) => taken(modified, options?.write)),
       onUpdate: handler(writes.update, ({ original, changes }, mutation) => ({ ...keyOf(original, mutation), ...changes })),
@@ -69,7 +78,9 @@ export function tidewireCollectionOptions<Row extends object, Key extends string
     } as Handlers<Row, Key>),
     sync: {
       rowUpdateMode: 'full',
-      sync({ begin, write, commit, markReady, markError }) {
+      sync(params) {
+        if (syncMode === 'on-demand') return syncOnDemand(owner, query, getKey, params)
+        const { begin, write, commit, markReady, markError } = params
         let before = new Map<Key, Row>()
         let ready = false
         return find(query).subscribe(({ status, rows, error, provisional }) => {

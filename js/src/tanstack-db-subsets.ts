@@ -1,0 +1,320 @@
+/**
+ * The on-demand mode of a TanStack DB collection. Each subset that TanStack DB asks for is a few
+ * live queries, and the collection has the rows of all of them.
+ *
+ * A subset with an order and a limit always begins at the first row, whatever its cursor, so that
+ * no row can move into a gap between two pages. The database sorts by the first column alone, and
+ * the subset has every row that ties with its last one. TanStack DB sorts those by the other
+ * columns. For the first 10 rows by `due` with NULL first, PostgreSQL may take three queries: the
+ * first rows by `due`, all rows without one, and all rows with the date of the tenth.
+ */
+import type { LoadSubsetOptions, SyncConfig, SyncConfigRes } from '@tanstack/db'
+import type { Client } from './client.js'
+import type { AnyRow, QueryRef } from './held/definitions.js'
+import type { ColumnType } from './match/value.js'
+import type { SharedQuery } from './query/query.js'
+import type { Shape } from './socket/frames.js'
+import { type AnyFilter, allOf, columnOf, ordersAsJavaScript, Translation } from './tanstack-db-filter.js'
+
+/** The query of a collection, with what the server has said about it so far. */
+class Source {
+  readonly types = new Map<string, ColumnType>()
+  readonly #client: Client
+  readonly #query: QueryRef
+  #page: Shape['page']
+
+  constructor(client: Client, query: QueryRef) {
+    this.#client = client
+    this.#query = query
+  }
+
+  learn(shape: Shape): void {
+    this.#page = shape.page
+    for (const [name, type] of Object.entries(shape.where?.columns ?? {})) this.types.set(name, type)
+    for (const column of shape.order?.columns ?? []) this.types.set(column.name, column)
+  }
+
+  /** Returns the smallest window with room for `count` rows, or else the largest. */
+  open(narrowing: AnyFilter, count: number, sort?: string): SharedQuery {
+    const input: Record<string, unknown> = { ...(this.#query.input as AnyRow | undefined) }
+    const filter = allOf([(input['filter'] ?? {}) as AnyFilter, narrowing])
+    if (Object.keys(filter).length) input['filter'] = filter
+    if (sort) input['sort'] = [sort]
+    if (this.#page) {
+      const { size, max } = this.#page
+      let limit = size
+      while (limit < Math.min(count, max)) limit = Math.min(2 * limit, max)
+      input['limit'] = limit > size ? limit : undefined
+    }
+    return this.#client.query({ ...this.#query, input } as QueryRef) as unknown as SharedQuery
+  }
+}
+
+/** The rows that the server has sent for one query, without optimistic updates. */
+interface Window {
+  readonly rows: readonly AnyRow[]
+  readonly shape: Shape
+  /** Further rows may pass the filter. */
+  readonly isFull: boolean
+}
+
+type Clause = NonNullable<LoadSubsetOptions['orderBy']>[number]
+
+/**
+ * One attempt to find the queries that have the rows of a subset. A result can show that another
+ * query is needed, so each change starts a new attempt.
+ */
+class Attempt {
+  readonly queries: SharedQuery[] = []
+  /** All of the queries have their rows. */
+  hasArrived = true
+  readonly #source: Source
+  readonly #followed: ReadonlyMap<SharedQuery, unknown>
+
+  constructor(source: Source, followed: ReadonlyMap<SharedQuery, unknown>) {
+    this.#source = source
+    this.#followed = followed
+  }
+
+  /** Opens the queries. It throws if one is refused, or if they cannot hold all of the rows. */
+  load({ where, orderBy, limit, offset, cursor }: LoadSubsetOptions): void {
+    if (limit === 0) return
+    const { filter, isExact } = new Translation(where, this.#source.types)
+    const clause = orderBy?.[0]
+    // A cursor alone does not say how many rows precede it.
+    const isCounted = limit !== undefined && (!cursor || offset !== undefined)
+    if (clause && isCounted && isExact) this.#loadFirst(filter, (offset ?? 0) + limit, clause)
+    else this.#loadAll(filter)
+  }
+
+  #loadAll(filter: AnyFilter): void {
+    const window = this.#read(filter, Number.POSITIVE_INFINITY)
+    if (window?.isFull) throw this.#tooLarge(filter, window)
+  }
+
+  #loadFirst(filter: AnyFilter, count: number, clause: Clause): void {
+    const column = columnOf(clause.expression)
+    if (column === undefined) {
+      this.#loadAll(filter)
+      return
+    }
+    const { direction, nulls, stringSort } = clause.compareOptions
+    const sort = direction === 'desc' ? `-${column}` : column
+    const having = (test: unknown) => allOf([filter, { [column]: test }])
+    let window = this.#read(filter, count, sort)
+    if (!window?.isFull) return
+
+    const sentNulls = window.shape.order?.keys[0]?.nulls
+    if (nulls === 'first' && sentNulls === 'last') this.#loadAll(having(null))
+    if (nulls === 'last' && sentNulls === 'first' && window.rows[0]?.[column] === null) {
+      window = this.#read(having({ not: null }), count, sort)
+      if (window && window.rows.length < count && !window.isFull) this.#loadAll(having(null))
+      if (!window?.isFull) return
+    }
+    const values = window.rows.map((row) => row[column])
+    const type = this.#source.types.get(column)
+    const keepsPlace = (value: unknown) =>
+      typeof value !== 'string' || (stringSort === 'lexical' && !!type && ordersAsJavaScript(type, value))
+    if (!values.every(keepsPlace)) this.#loadAll(filter)
+    else if (values.length < count) throw this.#tooLarge(filter, window)
+    else if (values[count - 1] === values.at(-1)) this.#loadAll(having(values.at(-1)))
+  }
+
+  /** Adds a query, and returns its rows if they have arrived. */
+  #read(filter: AnyFilter, count: number, sort?: string): Window | undefined {
+    const query = this.#source.open(filter, count, sort)
+    this.queries.push(query)
+    const { status, error, retryAt, provisional } = query.getSnapshot()
+    const { _shape: shape, _list: list } = query
+    // The source has not learned from a query that the collection does not follow yet.
+    const isFollowed = this.#followed.has(query)
+    if (isFollowed && status === 'refused' && !retryAt) throw error
+    if (isFollowed && shape && list && !provisional && (status === 'live' || status === 'stale')) {
+      return { rows: list._rows, shape, isFull: list._rows.length >= (shape.limit ?? Number.POSITIVE_INFINITY) }
+    }
+    this.hasArrived = false
+    return undefined
+  }
+
+  #tooLarge(filter: AnyFilter, { shape }: Window): Error {
+    const bound = shape.page ? `page.max (${shape.page.max})` : `limit (${shape.limit})`
+    return new Error(
+      `tidewire: query "${this.queries[0]?.name}": TanStack DB needs more rows for the filter ` +
+        `${JSON.stringify(filter)} than the query's ${bound} allows; narrow its where, or raise that bound`,
+    )
+  }
+}
+
+interface Subset {
+  /** The queries whose rows it shows. They stay until all of the `wanted` ones have arrived. */
+  shown: readonly SharedQuery[]
+  wanted: readonly SharedQuery[]
+  /** The keys of its rows, if it has a limit. */
+  keys: ReadonlySet<unknown>
+  readonly loaded: Promise<void>
+  /** Settles `loaded`. It is removed when it has done so. */
+  waiter: { resolve(applied?: Promise<void>): void; reject(error: unknown): void } | undefined
+}
+
+type Sync<Row extends object, Key extends string | number> = Parameters<SyncConfig<Row, Key>['sync']>[0]
+
+/** The subsets of one run of a collection's `sync`. */
+class Subsets<Row extends object, Key extends string | number> {
+  readonly #source: Source
+  readonly #getKey: (row: Row) => Key
+  readonly #sync: Sync<Row, Key>
+  readonly #subsets = new Map<LoadSubsetOptions, Subset>()
+  readonly #followed = new Map<SharedQuery, () => void>()
+  #rows = new Map<Key, Row>()
+  /** The receipt of the last commit, which waits for the page's writes to the collection. */
+  #applied: Promise<void> | undefined
+  #isScheduled = false
+  #hasFailed = false
+
+  constructor(source: Source, getKey: (row: Row) => Key, sync: Sync<Row, Key>) {
+    this.#source = source
+    this.#getKey = getKey
+    this.#sync = sync
+  }
+
+  load(options: LoadSubsetOptions): Promise<void> {
+    const known = this.#subsets.get(options)
+    if (known) return known.loaded
+    let waiter: Subset['waiter']
+    const loaded = new Promise<void>((resolve, reject) => {
+      waiter = { resolve, reject }
+    })
+    this.#subsets.set(options, { shown: [], wanted: [], keys: new Set(), loaded, waiter })
+    this.#schedule()
+    return loaded
+  }
+
+  unload(options: LoadSubsetOptions): void {
+    this.#subsets.get(options)?.waiter?.resolve()
+    if (!this.#subsets.delete(options)) return
+    // TanStack DB would take rows that leave later for changes of the database.
+    this.#publish()
+    this.#schedule()
+  }
+
+  close(): void {
+    for (const { waiter } of this.#subsets.values()) waiter?.resolve()
+    this.#subsets.clear()
+    this.#rows.clear()
+    this.#hasFailed = false
+    this.#follow()
+  }
+
+  /** One update serves all queries that a transaction has changed. */
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    queueMicrotask(() => {
+      this.#isScheduled = false
+      this.#update()
+    })
+  }
+
+  #update(): void {
+    for (const { _shape: shape } of this.#followed.keys()) if (shape) this.#source.learn(shape)
+    const arrived: Subset[] = []
+    const failures: unknown[] = []
+    let hasShifted = false
+    for (const [options, subset] of this.#subsets) {
+      const attempt = new Attempt(this.#source, this.#followed)
+      subset.wanted = attempt.queries
+      try {
+        attempt.load(options)
+      } catch (error) {
+        if (subset.waiter) this.#subsets.delete(options)
+        else failures.push(error)
+        subset.waiter?.reject(error)
+        continue
+      }
+      if (!attempt.hasArrived) continue
+      subset.shown = attempt.queries
+      arrived.push(subset)
+      if (options.limit === undefined) continue
+      const keys = new Set<unknown>(this.#rowsOf(subset.shown).keys())
+      hasShifted ||= [...subset.keys].some((key) => !keys.has(key))
+      subset.keys = keys
+    }
+    this.#follow()
+    this.#publish()
+    for (const subset of arrived) {
+      subset.waiter?.resolve(this.#applied)
+      subset.waiter = undefined
+    }
+    // TanStack DB assumes that all rows up to the last one that it was given stay loaded.
+    if (hasShifted) this.#sync.invalidateLoadedSubsets()
+    this.#report(failures)
+  }
+
+  /** A subset that fails after it has loaded has no promise left, so the collection fails. */
+  #report(failures: readonly unknown[]): void {
+    const hasFailed = failures.length > 0
+    if (hasFailed === this.#hasFailed) return
+    this.#hasFailed = hasFailed
+    if (hasFailed) this.#sync.markError(failures[0])
+    else this.#sync.markReady()
+  }
+
+  /** Subscribes to the queries of the subsets, and to no others. */
+  #follow(): void {
+    const needed = new Set([...this.#subsets.values()].flatMap(({ shown, wanted }) => [...shown, ...wanted]))
+    for (const [query, stop] of this.#followed) {
+      if (needed.has(query)) continue
+      this.#followed.delete(query)
+      stop()
+    }
+    for (const query of needed) {
+      if (this.#followed.has(query)) continue
+      const stop = query.subscribe(() => this.#schedule())
+      this.#followed.set(query, stop)
+    }
+  }
+
+  /** Returns the rows of some queries by key. A live query's version of a row comes first. */
+  #rowsOf(queries: Iterable<SharedQuery>): Map<Key, Row> {
+    const rows = new Map<Key, Row>()
+    for (const query of new Set(queries)) {
+      const state = query.getSnapshot()
+      for (const row of state.rows as readonly Row[]) {
+        const key = this.#getKey(row)
+        if (state.status === 'live' || !rows.has(key)) rows.set(key, row)
+      }
+    }
+    return rows
+  }
+
+  #publish(): void {
+    const before = this.#rows
+    const now = this.#rowsOf([...this.#subsets.values()].flatMap(({ shown }) => shown))
+    const gone = [...before].filter(([key]) => !now.has(key))
+    const changed = [...now].filter(([key, row]) => before.get(key) !== row)
+    if (!gone.length && !changed.length) return
+    this.#rows = now
+    const { begin, write, commit } = this.#sync
+    begin()
+    for (const [, value] of gone) write({ type: 'delete', value })
+    for (const [key, value] of changed) write({ type: before.has(key) ? 'update' : 'insert', value })
+    const receipt = commit()
+    this.#applied = receipt === true ? undefined : receipt
+  }
+}
+
+/** Starts a collection that is empty until TanStack DB asks for subsets. */
+export function syncOnDemand<Row extends object, Key extends string | number>(
+  client: Client,
+  query: QueryRef<Row>,
+  getKey: (row: Row) => Key,
+  sync: Sync<Row, Key>,
+): SyncConfigRes {
+  const subsets = new Subsets(new Source(client, query as QueryRef), getKey, sync)
+  sync.markReady()
+  return {
+    loadSubset: (options) => subsets.load(options),
+    unloadSubset: (options) => subsets.unload(options),
+    cleanup: () => subsets.close(),
+  }
+}
