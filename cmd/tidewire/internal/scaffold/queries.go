@@ -49,6 +49,7 @@ func (p *Plan) proposeList(e *Entity) {
 		list = query.Definition{Name: e.list, Limit: pageSize}
 	}
 	list.Include = p.includes(e, list)
+	list = p.withFilterAndSort(e, list, "")
 	e.Queries = []query.Definition{list}
 }
 
@@ -61,10 +62,11 @@ func (p *Plan) proposeQueriesByKey(e *Entity) {
 		maps.DeleteFunc(by.Include, func(_ string, include query.Include) bool {
 			return include.By == k.Columns[0] || len(include.On) == 1 && include.On[k.Targets[0]] == k.Columns[0]
 		})
-		by.Where = survey.Quote(k.Columns[0]) + " = $" + parameter(k.Columns[0], namespace{"order": true, "limit": true, "from": true, "reverse": true})
+		reserved := namespace{"order": true, "limit": true, "from": true, "reverse": true, "filter": true, "sort": true}
+		by.Where = survey.Quote(k.Columns[0]) + " = $" + parameter(k.Columns[0], reserved)
 		if len(k.Columns) == 1 && e.shows(k.Columns) && !e.isKey(k.Columns) && p.compiles(e, by) {
 			by.Name = p.names.take(camel(e.list + "_by_" + relationName(k)))
-			e.Queries = append(e.Queries, by)
+			e.Queries = append(e.Queries, p.withFilterAndSort(e, by, k.Columns[0]))
 		}
 	}
 }

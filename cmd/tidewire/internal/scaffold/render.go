@@ -190,11 +190,16 @@ func (w *writer) query(e *Entity, q query.Definition) {
 	} else {
 		m = append(m, fmt.Sprintf("page: {size: %d}", q.Page.Size))
 	}
-	if len(q.Include) == 0 {
-		w.item("queries", "%s", m)
-		return
+	if len(q.Filter) > 0 {
+		m = append(m, wrappedSequence("filter", q.Filter))
 	}
-	w.item("queries", "%s\n    include:", strings.Join(m, "\n    "))
+	if len(q.Sort) > 0 {
+		m = append(m, wrappedSequence("sort", q.Sort))
+	}
+	if len(q.Include) > 0 {
+		m = append(m, "include:")
+	}
+	w.item("queries", "%s", strings.Join(m, "\n    "))
 	for _, name := range slices.Sorted(maps.Keys(q.Include)) {
 		w.line("      %s: %s", scalar(name), includeYAML(q.Include[name]))
 	}

@@ -43,6 +43,21 @@ func sequence(names []string) string {
 	return "[" + strings.Join(items, ", ") + "]"
 }
 
+// wrappedSequence returns a key of a list's element with its [sequence], in lines of readable length.
+func wrappedSequence(key string, names []string) string {
+	const indent, width = "    ", 100
+	lines := []string{indent + key + ": [" + Literal(names[0])}
+	for _, name := range names[1:] {
+		item, last := Literal(name), len(lines)-1
+		if len(lines[last]+", "+item) < width {
+			lines[last] += ", " + item
+		} else {
+			lines = append(lines, indent+"  "+item)
+		}
+	}
+	return strings.TrimPrefix(strings.Join(lines, ",\n"), indent) + "]"
+}
+
 // mapping is a YAML flow mapping that keeps its order.
 type mapping []string
 
