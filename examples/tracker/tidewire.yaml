@@ -42,14 +42,11 @@ queries:
     guard: authenticated
   - name: issues
     entity: issue
-    where: project_id = $project AND state = $state AND search(title, $search)
+    where: project_id = $project AND search(title, $search)
     input: [{name: search, optional: true}]
-    orders:
-      newest: created DESC
-      oldest: created
-      priority: priority DESC, created DESC
-      title: title
-      match: relevance DESC, created DESC
+    filter: [state, priority, assignee_id, labels.id]
+    sort: [created, priority, title, relevance]
+    order: created DESC
     page: {size: 40, max: 320}
     include:
       assignee: {one: user, by: assignee_id}

@@ -66,11 +66,11 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     await postgres?.stop()
   })
 
-  async function signIn(name: string): Promise<Page> {
+  async function signIn(name: string, query = ''): Promise<Page> {
     const page = await browser.newPage({ viewport: { width: 1280, height: 760 } })
     onTestFinished(() => page.close())
     page.setDefaultTimeout(PATIENT.timeout)
-    await page.goto(site.resolvedUrls?.local[0] ?? '')
+    await page.goto(`${site.resolvedUrls?.local[0]}${query}`)
     await page.getByRole('button', { name }).click()
     await page.waitForSelector(TOP)
     return page
@@ -102,8 +102,50 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     await shows(page, `${TOP} .title`).toEqual(['Billing crashes after an update'])
     await page.getByLabel('Search').fill('INBOX flick')
     await shows(page, `${TOP} .title`).toEqual(['The inbox flickers after an update'])
+    await page.getByLabel('Sort').selectOption('match')
+    await shows(page, `${TOP} .title`).toEqual([expect.stringMatching(/^The inbox flickers /)])
     await page.getByLabel('Search').fill('box')
     await shows(page, '.issues').toEqual(['No issues'])
+  })
+
+  /** Waits until the list begins with the newest issues of the first project that pass some SQL. */
+  async function lists(page: Page, condition: string): Promise<void> {
+    const sql = `SELECT id FROM issues WHERE project_id = '0' AND ${condition} ORDER BY created DESC LIMIT 20`
+    const [program, ...args] = postgres ? ['psql', '-XAt', postgres.url, '-c'] : ['sqlite3', 'tracker.db']
+    const expected = execFileSync(program, [...args, sql], { cwd: root, encoding: 'utf8' }).trim().split('\n')
+    const shown = () =>
+      page.locator('.issues a').evaluateAll((links) => links.map((link) => link.getAttribute('href')?.split('/')[2]))
+    await expect.poll(async () => (await shown()).slice(0, 20), PATIENT).toEqual(expected)
+  }
+
+  it('filters, and keeps the filter in the URL', async () => {
+    const page = await signIn('lead')
+    const design = "id IN (SELECT issue_id FROM issue_labels WHERE label_id = '1')"
+    const all = `state = 'open' AND priority = 3 AND assignee_id IS NULL AND ${design}`
+    const any = `state = 'open' AND (priority = 3 OR assignee_id IS NULL OR ${design})`
+    await page.getByLabel('Filter by priority').selectOption('Urgent')
+    await page.getByLabel('Filter by assignee').selectOption('Unassigned')
+    await page.getByLabel('Filter by label').selectOption('design')
+    await lists(page, all)
+    await page.getByLabel('Combine').selectOption('any')
+    await lists(page, any)
+    await page.goBack()
+    await lists(page, all)
+    await page.goForward()
+    await page.click(TOP)
+    expect(new URL(page.url()).search).toBe('?priority=3&assignee=-&label=1&match=any')
+    await page.reload()
+    await lists(page, any)
+    expect(await page.getByLabel('Filter by label').inputValue()).toBe('1')
+    await page.getByRole('button', { name: 'Reset' }).click()
+    await lists(page, "state = 'open'")
+  })
+
+  it('opens a shared link, and ignores its malformed parts', async () => {
+    const page = await signIn('tester', '?state=all&label=-&sort=__proto__&priority=9&assignee=%00&search=%00%E0&match')
+    await lists(page, 'id NOT IN (SELECT issue_id FROM issue_labels)')
+    await page.goto(new URL('?assignee=gone', page.url()).href)
+    await shows(page, '.issues, [data-changed] :checked').toEqual(['Unknown', 'No issues'])
   })
 
   it('shares a new project, its offline edits and unread marks, until access is revoked', async () => {
@@ -118,7 +160,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
 
     await lead.context().setOffline(true)
     await enter(lead, 'New issue', 'Write the notes')
-    await lead.getByLabel('Assignee').selectOption('support')
+    await lead.getByLabel('Assignee', { exact: true }).selectOption('support')
     await lead.getByRole('button', { name: 'design' }).click()
     await enter(lead, 'New comment', '<b>Today?</b>')
     await shows(lead, `${TOP} > *`).toEqual(['Normal', 'Write the notes', 'design', '1', 'S'])
@@ -164,10 +206,12 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     await page.route('**', (route) => route.abort())
     await page.routeWebSocket(/v1/, (socket) => socket.close())
     await page.reload()
-    await page.waitForSelector(`${TOP}[href$="/99999"]`)
-    await page.getByLabel('Show').selectOption('closed')
     await page.waitForSelector(`${TOP}[href$="/99996"]`)
     await page.getByLabel('Show').selectOption('open')
+    await page.waitForSelector(`${TOP}[href$="/99999"]`)
+    await page.getByLabel('Filter by priority').selectOption('High')
+    await lists(page, "state = 'open' AND priority = 2")
+    await page.getByRole('button', { name: 'Reset' }).click()
     await page.getByLabel('Search').fill('nothing')
     await shows(page, '.issues').toEqual(['No matches on this device'])
     await page.getByLabel('Search').fill('inbox')
@@ -180,7 +224,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
   })
 
   it.runIf(engine === 'SQLite')('fits a desktop and a phone, and passes axe', async () => {
-    const page = await signIn('developer')
+    const page = await signIn('developer', '?priority=2&label=0&match=any')
     await page.evaluate(readFileSync(new URL('node_modules/axe-core/axe.min.js', import.meta.url), 'utf8'))
     for (const [width, colorScheme, link] of [
       [1280, 'light', '.issues a:has(.dot)'],
@@ -192,6 +236,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
       await shows(page, 'article').toHaveLength(width > 390 ? 1 : 0)
       expect(await page.evaluate(async () => (await axe.run()).violations)).toEqual([])
       expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(width)
+      await screenshot(page, { path: join(screenshotFolder('tracker'), `${width}.png`) })
     }
   })
 })

@@ -1,38 +1,37 @@
-import { memo, useEffect, useRef, useState } from 'react'
+import { memo, useEffect, useRef } from 'react'
 import { local } from 'tidewire/local'
 import { usePagedQuery } from 'tidewire/react'
+import { FilterBar } from './FilterBar'
 import { Avatar, Create, PRIORITIES, tint } from './parts'
 import { client } from './session'
-import { createIssue, type IssuesRow, issues, type ProjectsRow } from './tidewire.gen'
+import { createIssue, type IssuesRow, type ProjectsRow } from './tidewire.gen'
+import { changeView, DEFAULT_VIEW, issuesOf, MAX_SEARCH, useView } from './view'
 
-type Filter = Parameters<typeof issues>[0]
-
-/** These results answer the other state, the other orders and a search at once, also offline. */
+/** These results answer other filters, the other orders and a search at once, also offline. */
 function preload(project: string): () => void {
-  const filters: Filter[] = [
-    { project, state: 'open', limit: 320 },
-    { project, state: 'closed' },
-    { project, state: 'open', order: 'oldest' },
-    { project, state: 'open', order: 'priority' },
-    { project, state: 'open', order: 'title' },
+  const queries = [
+    issuesOf(project, DEFAULT_VIEW, 320),
+    issuesOf(project, { ...DEFAULT_VIEW, state: 'closed' }),
+    issuesOf(project, { ...DEFAULT_VIEW, sort: 'oldest' }),
+    issuesOf(project, { ...DEFAULT_VIEW, sort: 'priority' }),
+    issuesOf(project, { ...DEFAULT_VIEW, sort: 'title' }),
   ]
-  const stops = filters.map((filter) => local.preload(issues(filter)))
+  const stops = queries.map((query) => local.preload(query))
   return () => {
     for (const stop of stops) stop()
   }
 }
 
 export function IssueList({ project, selected }: { project: ProjectsRow; selected?: string }) {
-  const [filter, setFilter] = useState<Filter>({ project: project.id, state: 'open' })
-  const page = usePagedQuery(issues(filter), { keepPrevious: true })
+  const view = useView()
+  const page = usePagedQuery(issuesOf(project.id, view), { keepPrevious: true })
   const scroller = useRef<HTMLDivElement>(null)
   useEffect(() => preload(project.id), [project.id])
-  const waiting = page.provisional ? 'No matches on this device' : 'Loading…'
-
-  function change({ target }: { target: { name: string; value: string } }) {
-    setFilter({ ...filter, [target.name]: target.value || undefined })
+  // biome-ignore lint/correctness/useExhaustiveDependencies: another view begins at the top
+  useEffect(() => {
     scroller.current?.scrollTo(0, 0)
-  }
+  }, [view])
+  const waiting = page.provisional ? 'No matches on this device' : 'Loading…'
 
   function create(title: string) {
     const id = local.id()
@@ -54,19 +53,16 @@ export function IssueList({ project, selected }: { project: ProjectsRow; selecte
     <main>
       <header>
         <h1>{project.name}</h1>
-        <input name="search" type="search" aria-label="Search" placeholder="Search" onChange={change} />
-        <select name="state" aria-label="Show" onChange={change}>
-          <option value="open">Open</option>
-          <option value="closed">Closed</option>
-        </select>
-        <select name="order" aria-label="Sort" onChange={change}>
-          <option value="">Newest</option>
-          <option value="oldest">Oldest</option>
-          <option value="priority">Priority</option>
-          <option value="title">Title</option>
-          <option value="match">Best match</option>
-        </select>
+        <input
+          type="search"
+          aria-label="Search"
+          placeholder="Search"
+          maxLength={MAX_SEARCH}
+          value={view.search}
+          onChange={({ target }) => changeView({ search: target.value })}
+        />
       </header>
+      <FilterBar view={view} />
       <Create label="New issue" onCreate={create} />
       <div
         className="issues"

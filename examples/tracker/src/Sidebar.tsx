@@ -2,7 +2,8 @@ import { local } from 'tidewire/local'
 import { useLiveQuery, usePresence } from 'tidewire/react'
 import { Avatar, Create } from './parts'
 import { client, me, switchAccount } from './session'
-import { addMember, createProject, issues, onlineChannel, type ProjectsRow, removeMember, users } from './tidewire.gen'
+import { addMember, createProject, onlineChannel, type ProjectsRow, removeMember, users } from './tidewire.gen'
+import { issuesOf, parseView } from './view'
 
 function create(name: string) {
   const id = local.id()
@@ -12,7 +13,7 @@ function create(name: string) {
 }
 
 /** A query that is stopped at once stays among the kept results. */
-const prefetch = (project: string) => local.preload(issues({ project, state: 'open' }))()
+const prefetch = (project: string) => local.preload(issuesOf(project, parseView(location.search)))()
 
 export function Sidebar({ projects, current }: { projects: readonly ProjectsRow[]; current?: ProjectsRow }) {
   const everybody = useLiveQuery(users()).rows
