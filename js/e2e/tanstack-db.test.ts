@@ -2,8 +2,10 @@
 import { join } from 'node:path'
 import * as db from '@tanstack/db'
 import { afterAll, beforeAll, beforeEach, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
+import type { LinkedClient } from '../src/client.js'
 import { defineMutation, defineQuery, type QueryRef } from '../src/index.js'
 import { local } from '../src/local/index.js'
+import { queriesOf } from '../src/query/query.js'
 import { tidewireCollectionOptions } from '../src/tanstack-db.js'
 import { type RunningTestServer, startTestServer } from '../src/testing/node.js'
 import { generator } from '../test/random.js'
@@ -61,7 +63,8 @@ const writes = {
 
 const ids = (rows: readonly { id: number }[]) => rows.map(({ id }) => id)
 const sorted = (keys: Iterable<number>) => [...keys].sort((a, b) => a - b)
-const eventually = <Value>(read: () => Value, message = '') => expect.poll(read, { interval: 5, timeout: 15_000, message })
+const eventually = <Value>(read: () => Value, message = '') =>
+  expect.poll(read, { interval: 5, timeout: 15_000, message })
 
 describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine) => {
   const inBytes = engine === 'SQLite' ? 'title COLLATE BINARY' : 'title COLLATE "C"'
@@ -89,7 +92,13 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     // A read waits until the server has seen the commits so far.
     await client.read(limited())
     const collection = db.createCollection({
-      ...tidewireCollectionOptions({ client, query, getKey: ({ id }) => id, syncMode: 'on-demand', ...writes }),
+      ...tidewireCollectionOptions<Task, number>({
+        client,
+        query,
+        getKey: ({ id }) => id,
+        syncMode: 'on-demand',
+        ...writes,
+      }),
       ...(isIndexed && { autoIndex: 'eager', defaultIndexType: db.BTreeIndex }),
     })
     const views: { cleanup(): Promise<void> }[] = []
@@ -105,7 +114,8 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
       return view
     }
     const where = (test: Test) => watch((from) => from.where(({ task }) => test(task)))
-    const expected = async (rest: string) => ids(await app.sql(`SELECT id FROM tasks WHERE owner = '${user}' AND ${rest}`))
+    const expected = async (rest: string) =>
+      ids(await app.sql(`SELECT id FROM tasks WHERE owner = '${user}' AND ${rest}`))
     return { client, collection, views, watch, where, expected }
   }
 
@@ -117,7 +127,10 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
       [({ due }) => db.not(db.eq(due, 4)), 'due <> 4'],
       [({ due }) => db.eq(due, null), 'FALSE'],
       [({ due }) => db.gt(3, due), 'due < 3'],
-      [({ due, pos }) => db.or(db.isNull(due), db.and(db.gte(pos, 10), db.lte(pos, 20))), '(due IS NULL OR pos BETWEEN 10 AND 20)'],
+      [
+        ({ due, pos }) => db.or(db.isNull(due), db.and(db.gte(pos, 10), db.lte(pos, 20))),
+        '(due IS NULL OR pos BETWEEN 10 AND 20)',
+      ],
       [({ due, pos }) => db.not(db.or(db.lt(due, 3), db.gt(pos, 40))), 'due >= 3 AND pos <= 40'],
       [({ id }) => db.inArray(id, many), 'id % 3 = 0'],
       [({ id }) => db.not(db.inArray(id, many)), 'id % 3 <> 0'],
@@ -138,12 +151,19 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
 
   it('has the first rows of each order, wherever NULL belongs', async () => {
     const { watch, expected } = await open('ann')
-    for (const [column, sql] of [['due', 'due'], ['title', inBytes]] as const) {
+    for (const [column, sql] of [
+      ['due', 'due'],
+      ['title', inBytes],
+    ] as const) {
       for (const direction of ['asc', 'desc'] as const) {
         for (const nulls of ['first', 'last'] as const) {
           const options = { direction, nulls, stringSort: 'lexical' } as const
           const view = watch((from) =>
-            from.orderBy(({ task }) => task[column], options).orderBy(({ task }) => task.pos, 'desc').offset(2).limit(6),
+            from
+              .orderBy(({ task }) => task[column], options)
+              .orderBy(({ task }) => task.pos, 'desc')
+              .offset(2)
+              .limit(6),
           )
           const rest = `TRUE ORDER BY ${sql} ${direction} NULLS ${nulls}, pos DESC LIMIT 6 OFFSET 2`
           expect(ids(await view.toArrayWhenReady()), rest).toEqual(await expected(rest))
@@ -154,7 +174,7 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
   })
 
   it('shares rows between subsets, within the filter of its query', async () => {
-    const { collection, where } = await open('ann', tasks({ filter: { pos: { gte: 4 } } }))
+    const { client, collection, where } = await open('ann', tasks({ filter: { pos: { gte: 4 } } }))
     const [low, high] = [where(({ pos }) => db.lt(pos, 9)), where(({ id }) => db.inArray(id, [2, 8, 9, 10]))]
     expect(collection.size).toBe(0)
     await Promise.all([low.preload(), high.preload()])
@@ -163,6 +183,7 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     expect(sorted(collection.keys())).toEqual([8, 10])
     await high.cleanup()
     expect(collection.size).toBe(0)
+    await eventually(() => queriesOf(client as unknown as LinkedClient).filter((one) => one._listening)).toEqual([])
   })
 
   it('loads only what a growing window and a join need', async () => {
@@ -183,8 +204,27 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     )
     views.push(joined)
     other.views.push(joined)
-    expect(await joined.toArrayWhenReady()).toMatchObject([{ id: 20, next: 2 }, { id: 24, next: 6 }])
+    expect(await joined.toArrayWhenReady()).toMatchObject([
+      { id: 20, next: 2 },
+      { id: 24, next: 6 },
+    ])
     expect(sorted(other.collection.keys())).toEqual([2, 6])
+  })
+
+  it('fills a window that grows after new rows have pushed the loaded ones out', async () => {
+    const { watch, expected } = await open('ann', tasks(), true)
+    await app.sql('UPDATE tasks SET due = 20 WHERE id < 20')
+    const view = watch((from) =>
+      from
+        .orderBy(({ task }) => task.due, { direction: 'desc', nulls: 'last' })
+        .orderBy(({ task }) => task.id)
+        .limit(2),
+    )
+    expect(ids(await view.toArrayWhenReady())).toEqual([0, 2])
+    await app.sql('UPDATE tasks SET due = id WHERE id > 40')
+    await eventually(() => ids(view.toArray)).toEqual([58, 56])
+    await view.utils.setWindow({ offset: 0, limit: 11 })
+    expect(ids(view.toArray)).toEqual(await expected('TRUE ORDER BY due DESC NULLS LAST, id LIMIT 11'))
   })
 
   it('follows random changes for two users', async () => {
@@ -208,7 +248,12 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
       }
     }
     for (let step = 0; step < 20; step++) {
-      const change = [`due = ${pick(13) - 2}`, 'due = NULL', `pos = ${pick(30)}`, `owner = '${pick(2) ? 'ann' : 'bob'}'`][pick(4)]
+      const change = [
+        `due = ${pick(13) - 2}`,
+        'due = NULL',
+        `pos = ${pick(30)}`,
+        `owner = '${pick(2) ? 'ann' : 'bob'}'`,
+      ][pick(4)]
       await app.sql(`UPDATE tasks SET ${change} WHERE id % 13 = ${pick(13)}`)
       for (const check of checks) await check()
     }

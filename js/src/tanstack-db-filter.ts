@@ -55,8 +55,10 @@ export function allOf(filters: readonly AnyFilter[]): AnyFilter {
 
 /** Joins filters with OR. */
 function anyOf(filters: readonly AnyFilter[]): AnyFilter {
-  const isList = (filter: AnyFilter) => Object.keys(filter).join() === 'or'
-  const branches = filters.flatMap((filter) => (isList(filter) ? (filter['or'] as AnyFilter[]) : [filter]))
+  const branches = filters.flatMap((filter) => {
+    const { or, ...others } = filter
+    return or && !Object.keys(others).length ? (or as AnyFilter[]) : [filter]
+  })
   return branches.length === 1 ? (branches[0] as AnyFilter) : { or: branches }
 }
 

@@ -16,6 +16,13 @@ import type { SharedQuery } from './query/query.js'
 import type { Shape } from './socket/frames.js'
 import { type AnyFilter, allOf, columnOf, ordersAsJavaScript, Translation } from './tanstack-db-filter.js'
 
+/** The inputs of a query that a subset sets. */
+interface Choices {
+  filter?: AnyFilter
+  sort?: readonly string[]
+  limit?: number | undefined
+}
+
 /** The query of a collection, with what the server has said about it so far. */
 class Source {
   readonly types = new Map<string, ColumnType>()
@@ -36,15 +43,15 @@ class Source {
 
   /** Returns the smallest window with room for `count` rows, or else the largest. */
   open(narrowing: AnyFilter, count: number, sort?: string): SharedQuery {
-    const input: Record<string, unknown> = { ...(this.#query.input as AnyRow | undefined) }
-    const filter = allOf([(input['filter'] ?? {}) as AnyFilter, narrowing])
-    if (Object.keys(filter).length) input['filter'] = filter
-    if (sort) input['sort'] = [sort]
+    const input = { ...(this.#query.input as Choices | undefined) }
+    const filter = allOf([input.filter ?? {}, narrowing])
+    if (Object.keys(filter).length) input.filter = filter
+    if (sort) input.sort = [sort]
     if (this.#page) {
       const { size, max } = this.#page
       let limit = size
       while (limit < Math.min(count, max)) limit = Math.min(2 * limit, max)
-      input['limit'] = limit > size ? limit : undefined
+      input.limit = limit > size ? limit : undefined
     }
     return this.#client.query({ ...this.#query, input } as QueryRef) as unknown as SharedQuery
   }
