@@ -43,7 +43,7 @@ func sequence(names []string) string {
 	return "[" + strings.Join(items, ", ") + "]"
 }
 
-// wrappedSequence returns a key of a list's element with its [sequence], in lines of readable length.
+// wrappedSequence returns a key of a query with its [sequence], in lines of readable length.
 func wrappedSequence(key string, names []string) string {
 	const indent, width = "    ", 100
 	lines := []string{indent + key + ": [" + Literal(names[0])}
