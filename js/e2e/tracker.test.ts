@@ -112,7 +112,9 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
   async function lists(page: Page, condition: string): Promise<void> {
     const sql = `SELECT id FROM issues WHERE project_id = '0' AND ${condition} ORDER BY created DESC LIMIT 20`
     const [program, ...args] = postgres ? ['psql', '-XAt', postgres.url, '-c'] : ['sqlite3', 'tracker.db']
-    const expected = execFileSync(program, [...args, sql], { cwd: root, encoding: 'utf8' }).trim().split('\n')
+    const expected = execFileSync(program, [...args, sql], { cwd: root, encoding: 'utf8' })
+      .trim()
+      .split('\n')
     const shown = () =>
       page.locator('.issues a').evaluateAll((links) => links.map((link) => link.getAttribute('href')?.split('/')[2]))
     await expect.poll(async () => (await shown()).slice(0, 20), PATIENT).toEqual(expected)

@@ -16,7 +16,7 @@ const MATCHES = options({ all: 'Match all', any: 'Match any' })
 const SORTS = options({ newest: 'Newest', oldest: 'Oldest', priority: 'Priority', title: 'Title', match: 'Best match' })
 
 export function FilterBar({ view }: { view: View }) {
-  const assignees = [...options({ '': 'Any assignee', [NONE]: 'Unassigned' }), ...useLiveQuery(users()).rows]
+  const assignees = [...options({ '': 'Anyone', [NONE]: 'Unassigned' }), ...useLiveQuery(users()).rows]
   const tags = [...options({ '': 'Any label', [NONE]: 'No label' }), ...useLiveQuery(labels()).rows]
   const isDefault = JSON.stringify(view) === JSON.stringify(DEFAULT_VIEW)
   return (

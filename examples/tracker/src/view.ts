@@ -67,7 +67,9 @@ export function changeView(change: Partial<Record<keyof View, string>>): void {
   const view = parseView(location.search)
   const entries = Object.entries({ ...view, ...change })
   const url = new URL(location.href)
-  url.search = String(new URLSearchParams(entries.filter(([name, value]) => value !== DEFAULT_VIEW[name as keyof View])))
+  url.search = String(
+    new URLSearchParams(entries.filter(([name, value]) => value !== DEFAULT_VIEW[name as keyof View])),
+  )
   if (view.search && change.search) history.replaceState(null, '', url)
   else history.pushState(null, '', url)
   dispatchEvent(new PopStateEvent('popstate'))
