@@ -91,16 +91,15 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     const client = app.as(user, { local: local() })
     // A read waits until the server has seen the commits so far.
     await client.read(limited())
-    const collection = db.createCollection({
-      ...tidewireCollectionOptions<Task, number>({
-        client,
-        query,
-        getKey: ({ id }) => id,
-        syncMode: 'on-demand',
-        ...writes,
-      }),
-      ...(isIndexed && { autoIndex: 'eager', defaultIndexType: db.BTreeIndex }),
-    })
+    const getKey = ({ id }: Task) => id
+    const collection = db.createCollection(
+      tidewireCollectionOptions({ client, query, getKey, syncMode: 'on-demand', ...writes }),
+    )
+    if (isIndexed) {
+      for (const column of ['id', 'pos', 'due'] as const) {
+        collection.createIndex((task) => task[column], { indexType: db.BTreeIndex })
+      }
+    }
     const views: { cleanup(): Promise<void> }[] = []
     onTestFinished(async () => {
       for (const view of views) await view.cleanup()
@@ -225,6 +224,19 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     await eventually(() => ids(view.toArray)).toEqual([58, 56])
     await view.utils.setWindow({ offset: 0, limit: 11 })
     expect(ids(view.toArray)).toEqual(await expected('TRUE ORDER BY due DESC NULLS LAST, id LIMIT 11'))
+  })
+
+  it('keeps the first rows of a list that outgrows the largest window', async () => {
+    const { collection, watch } = await open('ann', few(), true)
+    const view = watch((from) => from.orderBy(({ task }) => task.pos, 'desc').limit(2))
+    await view.preload()
+    for (let id = 100; id < 120; id++) {
+      await app.sql(`INSERT INTO tasks VALUES (${id}, 'ann', ${id}, NULL, 'new')`)
+      await eventually(() => ids(view.toArray)[0]).toBe(id)
+    }
+    await view.utils.setWindow({ offset: 0, limit: 6 })
+    expect(ids(view.toArray)).toEqual([119, 118, 117, 116, 115, 114])
+    expect(collection.size).toBeLessThanOrEqual(10)
   })
 
   it('follows random changes for two users', async () => {

@@ -7,6 +7,9 @@
  * the subset has every row that ties with its last one. TanStack DB sorts those by the other
  * columns. For the first 10 rows by `due` with NULL first, PostgreSQL may take three queries: the
  * first rows by `due`, all rows without one, and all rows with the date of the tenth.
+ *
+ * TanStack DB assumes that every row up to the last one that it was given stays loaded. So when new
+ * rows push that one out of the window, the window grows, up to the page's `max`.
  */
 import type { LoadSubsetOptions, SyncConfig, SyncConfigRes } from '@tanstack/db'
 import type { Client } from './client.js'
@@ -65,6 +68,23 @@ interface Window {
   readonly isFull: boolean
 }
 
+/** How far an ordered subset must reach. It lasts from one attempt to the next. */
+interface Reach {
+  /** The sort value of the last row that TanStack DB was given. */
+  boundary: unknown
+  /** The window needs room for this many rows to get there. */
+  rows: number
+}
+
+/** Whether a window could grow, and ends before a sort value. */
+function fallsShort({ rows, shape, isFull }: Window, boundary: unknown): boolean {
+  const key = shape.order?.keys[0]
+  if (!key || !isFull || boundary === undefined || rows.length > (shape.page?.max ?? 0)) return false
+  const last = rows.at(-1)?.[key.column] as number | null
+  if (last === null) return key.nulls === 'first'
+  return key.desc ? last > (boundary as number) : last < (boundary as number)
+}
+
 type Clause = NonNullable<LoadSubsetOptions['orderBy']>[number]
 
 /**
@@ -75,10 +95,14 @@ class Attempt {
   readonly queries: SharedQuery[] = []
   /** All of the queries have their rows. */
   hasArrived = true
+  /** The sort value of the last row that an ordered subset asks for. */
+  boundary: unknown
   readonly #source: Source
   readonly #followed: ReadonlyMap<SharedQuery, unknown>
+  readonly #reach: Reach
 
-  constructor(source: Source, followed: ReadonlyMap<SharedQuery, unknown>) {
+  constructor(source: Source, followed: ReadonlyMap<SharedQuery, unknown>, reach: Reach) {
+    this.#reach = reach
     this.#source = source
     this.#followed = followed
   }
@@ -108,13 +132,13 @@ class Attempt {
     const { direction, nulls, stringSort } = clause.compareOptions
     const sort = direction === 'desc' ? `-${column}` : column
     const having = (test: unknown) => allOf([filter, { [column]: test }])
-    let window = this.#read(filter, count, sort)
+    let window = this.#readFirst(filter, count, sort, column)
     if (!window?.isFull) return
 
     const sentNulls = window.shape.order?.keys[0]?.nulls
     if (nulls === 'first' && sentNulls === 'last') this.#loadAll(having(null))
     if (nulls === 'last' && sentNulls === 'first' && window.rows[0]?.[column] === null) {
-      window = this.#read(having({ not: null }), count, sort)
+      window = this.#readFirst(having({ not: null }), count, sort, column)
       if (window && window.rows.length < count && !window.isFull) this.#loadAll(having(null))
       if (!window?.isFull) return
     }
@@ -127,16 +151,30 @@ class Attempt {
     else if (values[count - 1] === values.at(-1)) this.#loadAll(having(values.at(-1)))
   }
 
+  /** Reads at least the first `count` rows, and as many as it takes to reach the boundary. */
+  #readFirst(filter: AnyFilter, count: number, sort: string, column: string): Window | undefined {
+    const window = this.#read(filter, Math.max(count, this.#reach.rows), sort)
+    if (!window) return undefined
+    if (fallsShort(window, this.#reach.boundary)) {
+      this.#reach.rows = window.rows.length
+      return this.#readFirst(filter, count, sort, column)
+    }
+    const values = window.rows.map((row) => row[column]).filter((value) => value !== null)
+    this.boundary = values.slice(0, count).at(-1)
+    return window
+  }
+
   /** Adds a query, and returns its rows if they have arrived. */
   #read(filter: AnyFilter, count: number, sort?: string): Window | undefined {
     const query = this.#source.open(filter, count, sort)
     this.queries.push(query)
-    const { status, error, retryAt, provisional } = query.getSnapshot()
+    const state = query.getSnapshot()
     const { _shape: shape, _list: list } = query
     // The source has not learned from a query that the collection does not follow yet.
     const isFollowed = this.#followed.has(query)
-    if (isFollowed && status === 'refused' && !retryAt) throw error
-    if (isFollowed && shape && list && !provisional && (status === 'live' || status === 'stale')) {
+    if (isFollowed && state.status === 'refused' && !state.retryAt) throw state.error
+    // Rows from an earlier subscription would contradict those of the other subsets.
+    if (isFollowed && shape && list && !state.provisional && query._arrived(state)) {
       return { rows: list._rows, shape, isFull: list._rows.length >= (shape.limit ?? Number.POSITIVE_INFINITY) }
     }
     this.hasArrived = false
@@ -158,6 +196,7 @@ interface Subset {
   wanted: readonly SharedQuery[]
   /** The keys of its rows, if it has a limit. */
   keys: ReadonlySet<unknown>
+  readonly reach: Reach
   readonly loaded: Promise<void>
   /** Settles `loaded`. It is removed when it has done so. */
   waiter: { resolve(applied?: Promise<void>): void; reject(error: unknown): void } | undefined
@@ -191,7 +230,8 @@ class Subsets<Row extends object, Key extends string | number> {
     const loaded = new Promise<void>((resolve, reject) => {
       waiter = { resolve, reject }
     })
-    this.#subsets.set(options, { shown: [], wanted: [], keys: new Set(), loaded, waiter })
+    const reach = { boundary: undefined, rows: 0 }
+    this.#subsets.set(options, { shown: [], wanted: [], keys: new Set(), reach, loaded, waiter })
     this.#schedule()
     return loaded
   }
@@ -228,7 +268,7 @@ class Subsets<Row extends object, Key extends string | number> {
     const failures: unknown[] = []
     let hasShifted = false
     for (const [options, subset] of this.#subsets) {
-      const attempt = new Attempt(this.#source, this.#followed)
+      const attempt = new Attempt(this.#source, this.#followed, subset.reach)
       subset.wanted = attempt.queries
       try {
         attempt.load(options)
@@ -240,6 +280,7 @@ class Subsets<Row extends object, Key extends string | number> {
       }
       if (!attempt.hasArrived) continue
       subset.shown = attempt.queries
+      if (subset.waiter) subset.reach.boundary = attempt.boundary
       arrived.push(subset)
       if (options.limit === undefined) continue
       const keys = new Set<unknown>(this.#rowsOf(subset.shown).keys())
@@ -252,7 +293,7 @@ class Subsets<Row extends object, Key extends string | number> {
       subset.waiter?.resolve(this.#applied)
       subset.waiter = undefined
     }
-    // TanStack DB assumes that all rows up to the last one that it was given stay loaded.
+    // A window that cannot grow any more may have left its boundary behind.
     if (hasShifted) this.#sync.invalidateLoadedSubsets()
     this.#report(failures)
   }
