@@ -108,7 +108,8 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     })
     const all = (q: db.InitialQueryBuilder) => q.from({ task: collection })
     function watch(narrow: (from: ReturnType<typeof all>) => ReturnType<typeof all>) {
-      const view = db.createLiveQueryCollection((q) => narrow(all(q)))
+      // By default, TanStack DB empties a query that has had no subscriber for five seconds.
+      const view = db.createLiveQueryCollection({ query: (q) => narrow(all(q)), gcTime: 300_000 })
       views.push(view)
       return view
     }
