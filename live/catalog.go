@@ -97,6 +97,7 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 	for _, tp := range templates {
 		r, failures := &resolved{Catalog: d.catalog(ctx), def: tp.def, tables: map[row.Name]*row.Table{}}, map[row.Name]error{}
 		r.intervals = d.intervalsOf(tp)
+		plans.Of(&r.Catalog).Served = tp.served
 		r.Table = func(name row.Name) (*row.Table, error) {
 			if _, asked := tables[name]; !asked {
 				tables[name], errs[name] = d.db.Table(ctx, name)
@@ -259,4 +260,5 @@ func (t *table) addPlanLocked(p *plan) {
 	}
 	t.plans[p.t] = p
 	p.t.plan.Store(p)
+	p.t.served.Store(true)
 }

@@ -121,6 +121,7 @@ func (d *declarations) replaceReadersLocked(entities []string) {
 			next := d.newTemplate(tp.def, tp.policy, tp.def.Entity, tp.service)
 			next.generation = d.generation
 			next.cost = tp.cost
+			next.served = tp.served
 			d.templates[name] = next
 		}
 	}

@@ -52,8 +52,9 @@ type template struct {
 	// guardEvery is the delay that the row guard of a hidden query accepts, or zero.
 	guardEvery time.Duration
 
-	generation uint64    // of the engine, when it came into force
-	cost       *readCost // shared with its windows
+	generation uint64       // of the engine, when it came into force
+	cost       *readCost    // shared with its windows
+	served     *atomic.Bool // likewise: see [plans.Catalog.Served]
 }
 
 func (tp *template) refuse(err error) {
@@ -118,7 +119,7 @@ func (d *declarations) newTemplate(def query.Definition, policy Policy, entity s
 	if def.Derived() { // its rows are no records of the entity
 		table, entity = row.Name{Schema: derivedSchema, Table: def.Name}, ""
 	}
-	return &template{service: s, def: def, table: table, policy: policy, entity: entity, compiling: make(chan struct{}, 1), cost: &readCost{}, use: &policyUse{}}
+	return &template{service: s, def: def, table: table, policy: policy, entity: entity, compiling: make(chan struct{}, 1), cost: &readCost{}, use: &policyUse{}, served: &atomic.Bool{}}
 }
 
 // QueryInfo describes a declared query to operators.

@@ -15,8 +15,12 @@ func (s splitter) rereadChoices() (choices []string) {
 	if q.Class == Rerun { // No choice makes that worse.
 		return nil
 	}
-	try := func(choice string, w Window) bool {
-		form, err := CompileWith(s.def.In(w), s.table, s.catalog)
+	try := func(choice string, w Window, namesInclude bool) bool {
+		def := Definition{Name: s.def.Name} // Its conditions and includes would only take time.
+		if namesInclude {
+			def = s.def
+		}
+		form, err := CompileWith(def.In(w), s.table, s.catalog)
 		rereads := err == nil && form.Class == Rerun
 		if rereads {
 			choices = append(choices, choice)
@@ -25,16 +29,18 @@ func (s splitter) rereadChoices() (choices []string) {
 	}
 	for _, c := range q.FilterColumns() {
 		name := strings.TrimPrefix(c.Include+"."+c.Column.Name, ".")
+		test := func(choice, format string) bool { return try(choice+name, q.formTesting(c, format), c.Include != "") }
 		switch {
-		case try("any test of "+name, q.formTesting(c, equalityFormat)):
+		case test("any test of ", equalityFormat):
 		case c.Column.Type.Kind == row.Text:
-			try("contains on "+name, q.formTesting(c, filterOperators["contains"]))
+			test("contains on ", filterOperators["contains"])
 		default:
-			try("a range of "+name, q.formTesting(c, filterOperators["lt"]))
+			test("a range of ", filterOperators["lt"])
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.offer.sort)) {
-		try("sorting by "+name, Window{sort: q.offer.sort[name].sql})
+		by := q.offer.sort[name]
+		try("sorting by "+name, Window{sort: by.sql}, q.isTerm(by.key))
 	}
 	return choices
 }

@@ -88,13 +88,15 @@ func (c *compiler) planOffer(rows *row.Table, shown []string) (err error) {
 	if len(def.Filter) > 0 {
 		c.q.offer.filter = &filterable{}
 	}
+	served := c.security().Served
+	isStrict := served == nil || !served.Load()
 	for _, name := range def.Filter {
-		if err := c.offerFilter(name, rows, shown); err != nil {
+		if err := c.offerFilter(name, rows, shown); err != nil && isStrict {
 			return fmt.Errorf("filter: %s: %w", name, err)
 		}
 	}
 	for _, name := range def.Sort {
-		if err := c.offerSort(name); err != nil {
+		if err := c.offerSort(name); err != nil && isStrict {
 			return fmt.Errorf("sort: %s: %w", name, err)
 		}
 	}
@@ -184,8 +186,11 @@ func (c *compiler) offerSort(name string) error {
 	case !q.isTerm(key) && !slices.Contains(q.Columns, key.Column):
 		return errors.New("the query does not show the column, and a sort would reveal it")
 	}
+	if err := checkComparable(q.terms[key.Column].Column); err != nil {
+		return err
+	}
 	q.offer.sort = with(q.offer.sort, name, sortColumn{key, sql})
-	return checkComparable(q.terms[key.Column].Column)
+	return nil
 }
 
 // isUngranted reports whether the actor's role may not select a column of an entity.

@@ -86,4 +86,6 @@ func Of[T any, P reporter[T]](q attach.Holder[T]) Report { return P(attach.Of(q)
 
 // OfChoices names the filters and sorts that make a result of a *query.Query re-run, such as
 // "sorting by title". It compiles like [Of].
-func OfChoices[T any, P reporter[T]](q attach.Holder[T]) []string { return P(attach.Of(q)).ChoiceCost() }
+func OfChoices[T any, P reporter[T]](q attach.Holder[T]) []string {
+	return P(attach.Of(q)).ChoiceCost()
+}

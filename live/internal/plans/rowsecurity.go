@@ -1,6 +1,8 @@
 package plans
 
 import (
+	"sync/atomic"
+
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -22,6 +24,9 @@ const (
 type Catalog struct {
 	// Declared is set for a form, to the *query.Query that was compiled with the same catalog.
 	Declared any
+	// Served, which may be nil, is true once the query has compiled in a running engine. A name of
+	// its Filter or Sort that stops fitting after that, as when its column is dropped, is left out.
+	Served *atomic.Bool
 	// Inner has the translated policies of the tables that other policies read. VISIBLE can name
 	// them like entities, but they are none.
 	Inner map[string]Inner

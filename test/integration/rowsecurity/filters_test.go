@@ -40,7 +40,7 @@ func TestFilterFollowsMigrationsAndPolicies(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, teams+policy("docs", "translatable(team)")+`CREATE TYPE phase AS ENUM ('draft');
 		ALTER TABLE docs ADD phase phase DEFAULT 'draft'`)
-	s := d.serve(docs(tidewire.Query{Entity: "docs", Definition: query.Definition{Name: "table", Filter: []string{"phase"}}}))
+	s := d.serve(docs(tidewire.Query{Entity: "docs", Definition: query.Definition{Name: "table", Filter: []string{"phase", "title"}, Sort: []string{"title"}}}))
 	u := s.user(1)
 	drafts := u.follow("table", object{"filter": object{"phase": "draft"}})
 	drafts.awaitOutcome("the drafts", "1")
@@ -48,13 +48,19 @@ func TestFilterFollowsMigrationsAndPolicies(t *testing.T) {
 	d.exec("ALTER TYPE phase ADD VALUE 'final'")
 	finals := u.follow("table", object{"filter": object{"phase": "final"}})
 	finals.awaitOutcome("a filter by the new label", "")
-	d.exec("ALTER TABLE docs ADD pages int; INSERT INTO docs VALUES (3, 1), (4, 2); UPDATE docs SET phase = 'final' WHERE id = 1")
+	byTitle := u.follow("table", object{"sort": []string{"title"}})
+	byTitle.awaitOutcome("the sorted documents", "1")
+	d.exec("ALTER TABLE docs ADD pages int, DROP title; INSERT INTO docs VALUES (3, 1), (4, 2); UPDATE docs SET phase = 'final' WHERE id = 1")
 	drafts.awaitOutcome("the drafts after a migration", "3")
 	finals.awaitOutcome("the final documents", "1")
 
 	d.exec(policy("docs", "opaque(team) OR id = 4"))
 	s.plan("docs")
 	drafts.awaitOutcome("the drafts under another policy", "3 4")
+	testenv.Eventually(t, "the refusal of a sort by the dropped column", byTitle.refused)
+	if byTitle.refusal.Code != wire.CodeInputInvalid {
+		t.Errorf("a sort by the dropped column gets %v", byTitle.refusal)
+	}
 	if drafts.refused() || finals.refused() {
 		t.Errorf("the subscriptions were refused with %v and %v", drafts.refusal, finals.refusal)
 	}
