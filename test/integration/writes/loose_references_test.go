@@ -83,6 +83,11 @@ func TestWriteRulesFollowMigrationsOfALooseReference(t *testing.T) {
 			onPostgres, "CREATE TABLE remarks (id integer PRIMARY KEY, page char(3))",
 			"ALTER TABLE remarks ADD FOREIGN KEY (page) REFERENCES pages",
 		},
+		"an untyped key": {
+			onSQLite, `DROP TABLE pages; CREATE TABLE pages (id PRIMARY KEY, team int); INSERT INTO pages VALUES ('a', 2);
+				CREATE TABLE remarks (id integer PRIMARY KEY, page REFERENCES pages)`,
+			"DROP TABLE remarks; CREATE TABLE remarks (id integer PRIMARY KEY, page COLLATE RTRIM REFERENCES pages)",
+		},
 		"a new collation": {
 			onSQLite, "CREATE TABLE remarks (id integer PRIMARY KEY, page text REFERENCES pages)",
 			"DROP TABLE remarks; CREATE TABLE remarks (id integer PRIMARY KEY, page text COLLATE RTRIM REFERENCES pages)",
