@@ -56,11 +56,7 @@ func (c *compiler) joinsLoosely(a, b tableColumn) bool {
 }
 
 func (c *compiler) refersLoosely(from, key tableColumn) bool {
-	loose := from
-	if !from.ignoresSpelling() {
-		loose = key
-	}
-	if !loose.ignoresSpelling() || !key.keepsSpellingsApart() {
+	if !looserOf(from, key).ignoresSpelling() || !key.keepsSpellingsApart() {
 		return false
 	}
 	return slices.ContainsFunc(c.foreignKeys(from.table.Identity()), func(fk sqlinfo.ForeignKey) bool {
@@ -68,8 +64,30 @@ func (c *compiler) refersLoosely(from, key tableColumn) bool {
 		if at < 0 || fk.Target != key.table.Identity() || fk.Targets[at] != key.column().Name {
 			return false
 		}
-		return !fk.FindsOneRowUnder(loose.column().Type.Collation)
+		return !fk.FindsOneRowUnder(looseCollations(fk, from.table, key.table))
 	})
+}
+
+// looserOf returns the column whose collation can make a reference match another spelling.
+func looserOf(from, key tableColumn) tableColumn {
+	if from.ignoresSpelling() {
+		return from
+	}
+	return key
+}
+
+// looseCollations returns, by target, the collations under which a foreign key ignores spelling.
+func looseCollations(fk sqlinfo.ForeignKey, from, to *row.Table) map[string]row.Collation {
+	collations := map[string]row.Collation{}
+	for i, target := range fk.Targets {
+		own, key := tableColumn{from, from.Column(fk.Columns[i])}, tableColumn{to, to.Column(target)}
+		if own.index < 0 || key.index < 0 { // A migration has come between the reads.
+			collations[target] = row.Custom
+		} else if loose := looserOf(own, key); loose.ignoresSpelling() && key.mayHoldText() {
+			collations[target] = loose.column().Type.Collation
+		}
+	}
+	return collations
 }
 
 // equalJoin returns the condition that joins two columns, which it names left and right.

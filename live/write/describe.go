@@ -3,10 +3,10 @@ package write
 import (
 	"context"
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -179,9 +179,6 @@ func (w *Write) Inspect(ctx context.Context) (Description, error) {
 	return d, nil
 }
 
-// constant is a default that is written out: a text, or a number or word, each perhaps with a type.
-var constant = regexp.MustCompile(`(?i)^\(*(?:'((?:[^']|'')*)'|(-?[0-9.]+|true|false|null))\)*(?:::[\w "\[\].]+)?$`)
-
 // defaultOf returns what a column has in a new record that gives it no value, as Values have it. It
 // is not known if only the database can tell.
 func defaultOf(c row.Column) (v any, known bool) {
@@ -200,7 +197,7 @@ func defaultOf(c row.Column) (v any, known bool) {
 	case "current_date":
 		return timeformat.Date, true
 	}
-	m := constant.FindStringSubmatch(c.Default)
+	m := sqldialect.ConstantDefault.FindStringSubmatch(c.Default)
 	if m == nil {
 		return nil, false
 	}

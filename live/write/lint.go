@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
@@ -125,25 +126,15 @@ func (w *Write) missingColumns(p *plan) string {
 		" (NOT NULL, no database default): set each from $new.uuid, $now, the input or a literal"
 }
 
-// verifyRequired fails if an insert omits required columns that no trigger could fill. Those of
-// SQLite never can.
+// verifyRequired fails if an insert omits required columns that no trigger could fill.
 func (w *Write) verifyRequired(ctx context.Context, p *plan) error {
 	missing := w.missingColumns(p)
 	if missing == "" {
 		return nil
 	}
-	failure := fmt.Errorf("%s: %w: %s", w.title(), feed.ErrStatement, missing)
-	if p.table.Engine == row.SQLite {
-		return failure
-	}
-	return w.db.Read(ctx, func(s feed.Snapshot) error {
-		q := p.fingerprint // also returns one text and takes the table's name
-		q.SQL = `SELECT tgname FROM pg_catalog.pg_trigger WHERE tgtype & 7 = 7 -- BEFORE INSERT, FOR EACH ROW
-			AND (tgrelid = $1::regclass OR tgrelid IN (SELECT relid FROM pg_partition_tree($1::regclass)))`
-		triggers, err := s.Select(ctx, q)
-		if err == nil && len(triggers) == 0 {
-			return failure
-		}
+	triggers, err := p.dialect().Triggers(ctx, sqldialect.Latest{DB: w.db}, p.table.Identity())
+	if err != nil || slices.ContainsFunc(triggers, func(t sqldialect.Trigger) bool { return t.FillsInserts }) {
 		return err
-	})
+	}
+	return fmt.Errorf("%s: %w: %s", w.title(), feed.ErrStatement, missing)
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -34,7 +35,7 @@ func (w *Write) shortUUIDWarnings(ctx context.Context, p *plan) (warnings []stri
 		return nil, err
 	}
 	for _, s := range generated {
-		limited := limitedText.FindStringSubmatch(o.columns[s.column].cast)
+		limited := limitedText.FindStringSubmatch(o.columns[s.column].Cast)
 		if limited == nil {
 			continue
 		}
@@ -70,10 +71,7 @@ func (w *Write) lateCheckWarnings(ctx context.Context, p *plan) (warnings []stri
 	if c.certain(read) || !c.changes(read...) {
 		return nil, nil
 	}
-	triggers, err := w.triggersSetting(ctx, p, c.origins.triggers, read)
-	if err != nil {
-		return nil, err
-	}
+	triggers := c.triggersSetting(read)
 	var sources []string
 	for _, name := range triggers {
 		sources = append(sources, "trigger "+name)
@@ -95,38 +93,31 @@ func (w *Write) lateCheckWarnings(ctx context.Context, p *plan) (warnings []stri
 		"before it is rolled back: %s", p.table.Table, strings.Join(sources, " or "), advice)}, nil
 }
 
-// postgresBeforeTriggers selects the name and the source of each BEFORE ... FOR EACH ROW trigger
-// that is written in PL/pgSQL, or is the built-in one for search vectors.
-const postgresBeforeTriggers = `SELECT tgname::text, prosrc FROM pg_catalog.pg_trigger
-	JOIN pg_catalog.pg_proc f ON f.oid = tgfoid JOIN pg_catalog.pg_language l ON l.oid = prolang
-	WHERE tgrelid = $1::regclass AND tgtype & 3 = 3
-		AND (lanname = 'plpgsql' OR lanname = 'internal' AND starts_with(prosrc, 'tsvector_update_trigger'))`
-
-// triggersSetting returns the triggers without those that plainly leave some columns alone, as one
+// triggersSetting names the triggers without those that plainly leave some columns alone, as one
 // does that fills a search vector. Only the warning depends on this, and no check of a write.
-func (w *Write) triggersSetting(ctx context.Context, p *plan, triggers []string, columns []int) ([]string, error) {
-	isComputed := func(column int) bool { return p.table.Columns[column].Computed }
-	if len(triggers) == 0 || p.table.Engine != row.PostgreSQL || slices.ContainsFunc(columns, isComputed) {
-		return triggers, nil
-	}
+func (p *proposal) triggersSetting(columns []int) (triggers []string) {
 	var names []string
+	anyComputed := false
 	for _, column := range columns {
 		names = append(names, p.table.Columns[column].Name)
+		anyComputed = anyComputed || p.table.Columns[column].Computed
 	}
-	var sources []row.Row
-	err := w.db.Read(ctx, func(s feed.Snapshot) (err error) {
-		sources, err = p.textRows(ctx, s, 2, postgresBeforeTriggers)
-		return err
-	})
-	return slices.DeleteFunc(slices.Clone(triggers), func(trigger string) bool {
-		return slices.ContainsFunc(sources, func(r row.Row) bool { return r[0].Text() == trigger && !maySet(r[1].Text(), names) })
-	}), err
+	for _, t := range p.origins.triggers {
+		// Each partition has a copy of a trigger, and only that of the table itself is readable.
+		leavesAlone := func(own sqldialect.Trigger) bool {
+			return own.Name == t.Name && own.Readable && !maySet(own.Source, names)
+		}
+		if anyComputed || !slices.ContainsFunc(p.origins.triggers, leavesAlone) {
+			triggers = appendNew(triggers, t.Name)
+		}
+	}
+	return triggers
 }
 
 // maySet reports whether a trigger function names one of the columns of NEW, uses NEW as a whole,
 // or returns another row. The catalog has no compiled form to ask.
 func maySet(source string, columns []string) bool {
-	tokens := significant(source, sqltext.PostgreSQL)
+	tokens := sqltext.Significant(source, sqltext.PostgreSQL)
 	for i := 1; i+2 < len(tokens); i++ { // BEGIN and END enclose the statements.
 		switch t := tokens[i]; {
 		case tokens[i-1].Is("return"):
@@ -134,7 +125,7 @@ func maySet(source string, columns []string) bool {
 				return true
 			}
 		case t.Is("new"):
-			if !tokens[i+1].Is(".") || slices.ContainsFunc(columns, func(c string) bool { return isNameOf(tokens[i+2], c) }) {
+			if !tokens[i+1].Is(".") || slices.ContainsFunc(columns, func(c string) bool { return tokens[i+2].Names(c) }) {
 				return true
 			}
 		}

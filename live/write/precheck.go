@@ -108,7 +108,7 @@ func (r *run) propose(ctx context.Context, key []row.Value, columns []int, value
 func (c *precheck) knownKey() []int {
 	return slices.DeleteFunc(slices.Clone(c.plan.key), func(column int) bool {
 		_, given := c.given[column]
-		return c.origins.columns[column].generated || !given && c.key == nil
+		return c.origins.columns[column].Generated || !given && c.key == nil
 	})
 }
 

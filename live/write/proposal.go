@@ -23,12 +23,11 @@ type proposal struct {
 
 // inputsOf returns the columns that a generated column may read.
 func (p *proposal) inputsOf(column int) (inputs []int) {
-	tokens := significant(p.origins.columns[column].sql, sqltext.DialectOf(p.table.Engine))
+	tokens := sqltext.Significant(p.origins.columns[column].SQL, sqltext.DialectOf(p.table.Engine))
 	for i, c := range p.table.Columns {
-		// A name may also be that of a function, so only columns that can be inputs count. In
-		// PostgreSQL a generated column cannot read another.
-		possible := i != column && (p.table.Engine == row.SQLite || !p.origins.columns[i].generated)
-		if possible && slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return isNameOf(t, c.Name) }) {
+		// A name may also be that of a function, so only columns that can be inputs count.
+		possible := i != column && (p.origins.columns[column].ReadsGenerated || !p.origins.columns[i].Generated)
+		if possible && slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Names(c.Name) }) {
 			inputs = append(inputs, i)
 		}
 	}
@@ -44,7 +43,7 @@ func (p *proposal) closure(columns []int) (all []int) {
 			return
 		}
 		visited[column] = true
-		if p.origins.columns[column].generated {
+		if p.origins.columns[column].Generated {
 			for _, input := range p.inputsOf(column) {
 				visit(input)
 			}
@@ -61,14 +60,14 @@ func (p *proposal) closure(columns []int) (all []int) {
 func (p *proposal) changes(columns ...int) bool {
 	return p.key == nil || slices.ContainsFunc(p.closure(columns), func(c int) bool {
 		_, given := p.given[c]
-		return given || p.origins.columns[c].generated && p.origins.columns[c].sql == ""
+		return given || p.origins.columns[c].Generated && p.origins.columns[c].SQL == ""
 	})
 }
 
 // include adds columns to the row.
 func (p *proposal) include(columns []int) {
 	for _, c := range p.closure(columns) {
-		if p.origins.columns[c].generated && p.changes(c) {
+		if p.origins.columns[c].Generated && p.changes(c) {
 			p.generated = append(p.generated, c)
 		} else {
 			p.plain = append(p.plain, c)
@@ -82,13 +81,12 @@ func (p *proposal) uncertain(columns []int) []int {
 	return slices.DeleteFunc(p.closure(columns), func(c int) bool {
 		v, given := p.given[c]
 		switch column := p.table.Columns[c]; {
-		case given: // SQLite replaces NULL in a rowid, and under NOT NULL ON CONFLICT REPLACE
-			replaced := column.Default == "rowid" || column.NotNull && column.Default != ""
-			return !(p.table.Engine == row.SQLite && v.IsNull() && replaced)
+		case given:
+			return !(v.IsNull() && p.origins.columns[c].ReplacesNull)
 		case p.key != nil && column.Unreadable:
 			return false
 		}
-		return !p.origins.columns[c].varies || !p.changes(c)
+		return !p.origins.columns[c].Varies || !p.changes(c)
 	})
 }
 
@@ -110,7 +108,7 @@ func (p *proposal) selectList() string {
 func (p *proposal) relation(s *builder) {
 	alias := " AS " + sqltext.Quote(p.table.Identity().Table)
 	for _, c := range slices.Backward(p.generated) {
-		s.text("(SELECT *, ", p.stored(s, c, p.origins.columns[c].sql), " AS ", sqltext.Quote(p.table.Columns[c].Name), " FROM ")
+		s.text("(SELECT *, ", p.stored(s, c, p.origins.columns[c].SQL), " AS ", sqltext.Quote(p.table.Columns[c].Name), " FROM ")
 	}
 	s.text("(SELECT 1 AS _tidewire_row")
 	for _, c := range p.plain {
@@ -120,7 +118,7 @@ func (p *proposal) relation(s *builder) {
 		case given:
 			s.text(", ", p.stored(s, c, p.assigned(s, c, v)), " AS ", name)
 		case p.key == nil:
-			s.text(", ", p.stored(s, c, p.origins.columns[c].sql), " AS ", name)
+			s.text(", ", p.stored(s, c, p.origins.columns[c].SQL), " AS ", name)
 		case p.table.Columns[c].Unreadable:
 			s.text(", ", p.stored(s, c, ""), " AS ", name)
 		default:
@@ -146,7 +144,7 @@ func (p *proposal) stored(s *builder, column int, sql string) string {
 	if sql == "" {
 		return null
 	}
-	if cast := p.origins.columns[column].cast; cast != "" {
+	if cast := p.origins.columns[column].Cast; cast != "" {
 		sql = "CAST(" + sql + " AS " + cast + ")"
 	}
 	return "COALESCE(" + sql + ", " + null + ")"

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -146,7 +147,7 @@ func (t *tracer) inaccessibleRelation(ctx context.Context, written string) (foun
 			JOIN pg_catalog.pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
 		WHERE nspname = ($1::text::json ->> 0)::name AND c.relname = ($1::text::json ->> 1)::name
 		ORDER BY attnum`
-	parts := significant(written, sqltext.PostgreSQL)
+	parts := sqltext.Significant(written, sqltext.PostgreSQL)
 	if t.w.db.Engine() != row.PostgreSQL || len(parts) != 3 {
 		return found
 	}
@@ -161,13 +162,13 @@ func (t *tracer) inaccessibleRelation(ctx context.Context, written string) (foun
 
 func (t *tracer) sqliteView(ctx context.Context, written string, origin row.Name) (definition string) {
 	const sql = `SELECT sql FROM main.sqlite_schema WHERE type = 'view' AND name = ?1 COLLATE NOCASE`
-	parts := significant(written, sqltext.SQLite)
+	parts := sqltext.Significant(written, sqltext.SQLite)
 	name := parts[len(parts)-1].Text
 	if strings.EqualFold(name, origin.Table) {
 		return ""
 	}
 	for _, r := range t.texts(ctx, 1, sql, name) {
-		for _, token := range significant(r[0].Text(), sqltext.SQLite) {
+		for _, token := range sqltext.Significant(r[0].Text(), sqltext.SQLite) {
 			if token.Is("as") {
 				return r[0].Text()[token.End():]
 			}
@@ -191,7 +192,7 @@ func (t *tracer) texts(ctx context.Context, width int, sql, arg string) (rows []
 // replace an updated row. A rewrite rule counts as one in an unknown language.
 const beforeUpdateTriggers = `SELECT lanname::text, prosrc, pg_catalog.encode(tgargs, 'escape')
 	FROM pg_catalog.pg_trigger JOIN pg_catalog.pg_proc f ON f.oid = tgfoid JOIN pg_catalog.pg_language l ON l.oid = prolang
-	WHERE tgrelid = ANY (` + tableFamily + `) AND tgenabled <> 'D' AND tgtype & 3 = 3
+	WHERE tgrelid = ANY (` + sqldialect.PostgresFamily + `) AND tgenabled <> 'D' AND tgtype & 3 = 3
 		AND (tgtype & 16 <> 0 OR tgrelid <> $1::regclass AND tgtype & 4 <> 0)
 	UNION ALL SELECT '', '', '' FROM pg_catalog.pg_rewrite WHERE ev_class = $1::regclass AND ev_type = '2' AND is_instead`
 

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // prepareSteps prepares the writes of all steps, and checks the references between them.
@@ -126,16 +127,6 @@ func misdeclared(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", query.ErrDefinition, fmt.Sprintf(format, args...))
 }
 
-// The unique indexes of a table, with a row for each column. Partial indexes do not count, nor
-// those on expressions, and those that are checked only at the commit.
-const (
-	postgresUniqueKeys = `SELECT indexrelid::text, attname::text FROM pg_catalog.pg_index
-		JOIN pg_catalog.pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey[0:indnkeyatts - 1])
-		WHERE indrelid = $1::regclass AND indisunique AND indisvalid AND indimmediate AND indpred IS NULL AND indexprs IS NULL`
-	sqliteUniqueKeys = `SELECT l.name, coalesce(c.name, '') FROM pragma_index_list(?1) AS l, pragma_index_info(l.name) AS c
-		WHERE l."unique" AND NOT l.partial`
-)
-
 // useUniqueKey makes the columns of On the key. Unless they are unique, one check of the rules
 // could allow the update of several rows.
 func (w *Write) useUniqueKey(ctx context.Context, p *plan) error {
@@ -148,17 +139,16 @@ func (w *Write) useUniqueKey(ctx context.Context, p *plan) error {
 	if slices.Equal(on, slices.Sorted(slices.Values(t.Key))) {
 		return nil
 	}
-	sql := postgresUniqueKeys
-	if t.Engine == row.SQLite {
-		sql = sqliteUniqueKeys
-	}
-	p.fingerprint = p.schemaQuery() // textRows takes the table's name from it
-	full, err := w.indexesOn(ctx, p, on, 2, sql)
-	if err == nil && len(full) == 0 {
-		return w.usePartialKey(ctx, p, on)
+	indexes, err := p.dialect().Indexes(ctx, sqldialect.Latest{DB: w.db}, t.Identity())
+	if err != nil {
+		return catalogError(ctx, err)
 	}
 	p.key = on
-	return err
+	indexes = slices.DeleteFunc(indexes, func(x sqlinfo.Index) bool { return !x.IsUpsertKey(t, on) })
+	if slices.ContainsFunc(indexes, sqlinfo.Index.IsWhole) {
+		return nil
+	}
+	return w.usePartialKey(ctx, p, indexes)
 }
 
 // hasUniqueKey reports whether the write finds its record by other columns than the primary key.

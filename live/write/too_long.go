@@ -48,7 +48,7 @@ func (w *Write) tooLongColumns(err error) (columns []string) {
 	readErr := w.db.Read(ctx, func(s feed.Snapshot) error {
 		o, err := w.readOrigins(ctx, s, p)
 		if err == nil {
-			candidates = slices.DeleteFunc(slices.Clone(p.sets), func(s set) bool { return o.columns[s.column].cast != limited[0] })
+			candidates = slices.DeleteFunc(slices.Clone(p.sets), func(s set) bool { return o.columns[s.column].Cast != limited[0] })
 		}
 		return err
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -84,16 +85,13 @@ func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 				p.table.Table, c.Name, strings.Join(timeformat.All[1:], ", ")))
 		}
 	}
-	if !w.def.Delete || p.table.Columns[p.table.Key[0]].Default != "rowid" {
+	if !w.def.Delete {
 		return out, nil
 	}
-	err = w.db.Read(ctx, func(s feed.Snapshot) error {
-		ddl, err := s.Select(ctx, p.schemaQuery())
-		if err == nil && !strings.Contains(strings.ToUpper(ddl[0][0].Text()), "AUTOINCREMENT") {
-			out = append(out, p.table.Table+" reuses the ids of deleted rows, so a delayed write can "+
-				"change the wrong row: declare its key INTEGER PRIMARY KEY AUTOINCREMENT")
-		}
-		return err
-	})
+	reuses, err := p.dialect().ReusesKeys(ctx, sqldialect.Latest{DB: w.db}, p.table)
+	if reuses {
+		out = append(out, p.table.Table+" reuses the ids of deleted rows, so a delayed write can "+
+			"change the wrong row: declare its key INTEGER PRIMARY KEY AUTOINCREMENT")
+	}
 	return out, err
 }

@@ -41,7 +41,7 @@ func (s *step) parseWhere(all []*step) error {
 	}
 	m := &matcher{references: map[string]string{}}
 	copied := 0
-	for _, t := range significant(s.Where, sqltext.PostgreSQL) {
+	for _, t := range sqltext.Significant(s.Where, sqltext.PostgreSQL) {
 		if t.Kind != sqltext.Param {
 			continue
 		}

@@ -220,7 +220,7 @@ func (w *Write) Prepare(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.title(), err)
 	}
-	p.schema, p.replaces = schema, table.Engine == row.SQLite && replacesRows(schema)
+	p.schema, p.replaces = schema, p.dialect().ReplacesRows(schema)
 	p.version = version
 	w.compileAllowedRoles(ctx, p)
 	w.plan.Store(p)

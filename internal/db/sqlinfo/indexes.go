@@ -2,9 +2,52 @@ package sqlinfo
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tidewire/tidewire/live/row"
 )
+
+// Index describes an index as the catalog has it.
+type Index struct {
+	Name    string
+	Table   row.Name
+	Columns []IndexColumn // without those that it only includes
+	Unique  bool
+	Partial bool
+	// Invalid means that it is not built completely, and Deferrable that it may be checked only at
+	// the commit.
+	Invalid, Deferrable bool
+}
+
+// IndexColumn is a column of an index. An expression has no name.
+type IndexColumn struct {
+	Name string
+	// Collation is in lower case. It is empty for BINARY, and only SQLite reports it.
+	Collation string
+}
+
+// IsWhole reports whether the index has all rows of its table.
+func (x Index) IsWhole() bool { return !x.Partial && !x.Invalid }
+
+// IsUniqueUnder reports whether the index lets at most one row equal given values in some columns.
+// loose has the collations of those comparisons that take different texts for equal.
+func (x Index) IsUniqueUnder(columns []string, loose map[string]row.Collation) bool {
+	return x.Unique && x.IsWhole() && !slices.ContainsFunc(x.Columns, func(c IndexColumn) bool {
+		collation, isLoose := loose[c.Name]
+		return c.Name == "" || !slices.Contains(columns, c.Name) || isLoose && collation.String() != c.Collation
+	})
+}
+
+// IsUpsertKey reports whether the index, which may be partial, rejects a duplicate at once in
+// exactly some sorted columns of its table.
+func (x Index) IsUpsertKey(t *row.Table, columns []int) bool {
+	var own []int
+	for _, c := range x.Columns {
+		own = append(own, t.Column(c.Name))
+	}
+	slices.Sort(own)
+	return x.Unique && !x.Invalid && !x.Deferrable && own[0] >= 0 && slices.Equal(slices.Compact(own), columns)
+}
 
 // Profiler is a database that can describe how a table is stored. It changes nothing.
 type Profiler interface {

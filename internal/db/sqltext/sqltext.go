@@ -3,6 +3,7 @@
 package sqltext
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/live/row"
@@ -67,6 +68,17 @@ func (t Token) End() int { return t.Pos + len(t.Raw) }
 // Is reports whether the token is the given symbol, or the given keyword in any case.
 func (t Token) Is(text string) bool {
 	return t.Kind == Symbol && t.Raw == text || t.Kind == Word && strings.EqualFold(t.Raw, text)
+}
+
+// Names reports whether the token is the given name in any case, with or without quotes.
+func (t Token) Names(name string) bool {
+	return (t.Kind == Word || t.Kind == QuotedName) && strings.EqualFold(t.Text, name)
+}
+
+// Significant returns the tokens of SQL without its comments, as far as they can be read.
+func Significant(sql string, dialect Dialect) []Token {
+	tokens, _ := Lex(sql, dialect)
+	return slices.DeleteFunc(tokens, func(t Token) bool { return t.Kind == Comment })
 }
 
 // Error describes text that is not a token.

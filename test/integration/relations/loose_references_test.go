@@ -167,6 +167,36 @@ func TestAMisspelledReferenceKeepsItsRowIfTheSchemaSaysSo(t *testing.T) {
 	}
 }
 
+func TestAMisspelledCompositeReferenceKeepsItsRowIfAnIndexMakesThatUnique(t *testing.T) {
+	t.Parallel()
+	const index = "CREATE UNIQUE INDEX names ON project (org, slug COLLATE NOCASE);"
+	for name, c := range map[string]struct{ indexes, want string }{
+		"a unique index": {index, "[{[{5} {6}]}]"},
+		"no index":       {"", "[{[{6}]}]"},
+		"another column": {"CREATE UNIQUE INDEX names ON project (region, slug COLLATE NOCASE)", "[{[{6}]}]"},
+		// A join by slug alone relies on that key, which keeps spellings apart.
+		"a second key": {index + "CREATE UNIQUE INDEX slugs ON project (slug)", "[{[{6}]}]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := openSQLite(t)
+			db.exec(`COMMIT; PRAGMA foreign_keys = OFF; BEGIN;
+				CREATE TABLE project (org int, slug text, region int, PRIMARY KEY (org, slug));
+				CREATE TABLE task (id integer PRIMARY KEY, org int, slug text COLLATE NOCASE,
+					FOREIGN KEY (org, slug) REFERENCES project (org, slug));
+				INSERT INTO project VALUES (1, 'web', 1);
+				INSERT INTO task VALUES (5, 1, 'WEB'), (6, 1, 'web'), (7, 2, 'web');` + c.indexes)
+			e := start(db)
+			declareTables(t, e, "project", "task")
+			def := query.Definition{Entity: "project", Include: map[string]query.Include{"tasks": {Many: "task", By: "slug"}}}
+			rows := rowsOf[struct{ Tasks []struct{ ID int } }](must(e.try(def, "")))
+			if got := fmt.Sprint(rows); got != c.want {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
 func TestARuleFollowsANewForeignKeyOfALooseReference(t *testing.T) {
 	testenv.Rare(t)
 	t.Parallel()

@@ -2,25 +2,17 @@ package checks
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// looseCollations are those under which SQLite takes different texts for equal.
-var looseCollations = map[row.Collation]string{row.NoCase: "NOCASE", row.RTrim: "RTRIM"}
-
 const mixedUpKeys = "so your own conditions and triggers can give one user the rows of another, whose key differs only in case or trailing spaces"
-
-// uniqueUnderSQL finds an index by which at most one row of a table matches a reference. Its second
-// argument maps the referenced columns to their loose collations in the reference, or to "".
-const uniqueUnderSQL = `SELECT '' FROM pragma_index_list(?1) i WHERE i."unique" AND NOT i.partial AND NOT EXISTS (
-	SELECT 1 FROM pragma_index_xinfo(i.name) c WHERE c.key AND NOT EXISTS (
-		SELECT 1 FROM json_each(?2) target WHERE target.key = c.name AND target.value IN ('', upper(c.coll))))`
 
 // referenceCollations examines SQLite's foreign keys from and to the tables of entities.
 func (x *examination) referenceCollations(ctx context.Context) {
@@ -34,18 +26,21 @@ func (x *examination) referenceCollations(ctx context.Context) {
 		ofEntities[strings.ToLower(row.ParseName(row.SQLite, e.From).Table)] = true
 	}
 	hasEntity := func(t *survey.Table) bool { return ofEntities[strings.ToLower(t.Table)] }
-	for _, from := range tables.Tables {
-		if from.Def == nil {
-			continue
+	var names []row.Name
+	for _, t := range tables.Tables {
+		if t.Def != nil && len(t.ForeignKeys) > 0 {
+			names = append(names, t.Name)
 		}
-		for _, key := range from.ForeignKeys {
-			to := tables.Find(key.Name)
-			if to == nil || to.Def == nil || !hasEntity(from) && !hasEntity(to) {
-				continue
-			}
-			if err := x.referenceCollation(ctx, from.Def, to.Def, key); err != nil {
-				x.failDatabase(err)
-				return
+	}
+	keys, err := sqldialect.Of(x.db.Engine()).ForeignKeys(ctx, sqldialect.Latest{DB: x.db}, names)
+	if err != nil {
+		x.failDatabase(err)
+		return
+	}
+	for _, from := range tables.Tables {
+		for _, key := range keys[from.Name] {
+			if to := tables.Find(key.Target); to != nil && to.Def != nil && (hasEntity(from) || hasEntity(to)) {
+				x.referenceCollation(from.Def, to.Def, key)
 			}
 		}
 	}
@@ -65,29 +60,23 @@ func surveyIfCollated(ctx context.Context, db feed.Database) (*survey.Database, 
 }
 
 // referenceCollation warns of a foreign key whose columns can match several rows.
-func (x *examination) referenceCollation(ctx context.Context, from, to *row.Table, key survey.ForeignKey) error {
-	collations := map[string]string{}
+func (x *examination) referenceCollation(from, to *row.Table, key sqlinfo.ForeignKey) {
+	collations := map[string]row.Collation{}
 	var columns, loose []string
 	for i, target := range key.Targets {
-		collation := looseCollations[from.Columns[from.Column(key.Columns[i])].Type.Collation]
-		if to.Columns[to.Column(target)].Type.Affinity == row.AffinityInteger {
-			collation = ""
+		own, referred := from.Column(key.Columns[i]), to.Column(target)
+		if own < 0 || referred < 0 { // A migration has come between the reads.
+			return
 		}
-		collations[target] = collation
-		if collation != "" {
+		collation := from.Columns[own].Type.Collation
+		if (collation == row.NoCase || collation == row.RTrim) && to.Columns[referred].Type.Affinity != row.AffinityInteger {
+			collations[target] = collation
 			columns = append(columns, from.Table+"."+key.Columns[i])
-			loose = append(loose, collation)
+			loose = append(loose, strings.ToUpper(collation.String()))
 		}
 	}
-	if len(loose) == 0 {
-		return nil
-	}
-	encoded, err := json.Marshal(collations)
-	if err != nil {
-		return err
-	}
-	if isUnique, err := holds(ctx, x.db, uniqueUnderSQL, to.Table, string(encoded)); isUnique || err != nil {
-		return err
+	if len(loose) == 0 || key.FindsOneRowUnder(collations) {
+		return
 	}
 	subject := fmt.Sprintf("%s (%s)", from.Table, strings.Join(key.Columns, ", "))
 	// A unique index under that collation would end the finding too, but it is no safe advice: an
@@ -96,5 +85,4 @@ func (x *examination) referenceCollation(ctx context.Context, from, to *row.Tabl
 		fmt.Sprintf("%s can match several rows of %s under %s, %s", subject, to.Table, loose[0], mixedUpKeys),
 		fmt.Sprintf(`give %s the collation of the key, as "References that ignore case" in docs/operations/sqlite.md describes; `+
 			"PRAGMA foreign_key_check lists the rows whose value is misspelled", strings.Join(columns, " and ")))
-	return nil
 }

@@ -3,11 +3,14 @@ package checks
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -55,14 +58,10 @@ func (x *examination) misspelledEdits(ctx context.Context, subject declaration, 
 	}
 }
 
-// hasValidForeignKeys reports whether PostgreSQL is known to have checked all rows of a table.
+// hasValidForeignKeys reports whether the database is known to have checked all rows of a table.
 func hasValidForeignKeys(ctx context.Context, db feed.Database, table row.Name) bool {
-	if db.Engine() != row.PostgreSQL {
-		return false
-	}
-	const unchecked = "SELECT '' FROM pg_constraint WHERE conrelid = $1::regclass AND contype = 'f' AND NOT convalidated"
-	found, err := holds(ctx, db, unchecked, sqltext.QuoteTable(table))
-	return !found && err == nil
+	keys, err := sqldialect.Of(db.Engine()).ForeignKeys(ctx, sqldialect.Latest{DB: db}, []row.Name{table})
+	return err == nil && !slices.ContainsFunc(keys[table], func(k sqlinfo.ForeignKey) bool { return !k.Enforced })
 }
 
 // unreadableRows finds the rows that an import has left in another format.
@@ -91,48 +90,41 @@ func (x *examination) unreadableRows(ctx context.Context, db feed.Database, subj
 	}
 }
 
-// partialIndexSQL finds an index of some of a table's rows.
-var partialIndexSQL = map[row.Engine]string{
-	row.PostgreSQL: `SELECT '' FROM pg_index WHERE indrelid = $1::regclass AND indisvalid AND indpred IS NOT NULL`,
-	row.SQLite:     `SELECT '' FROM pragma_index_list(?1) WHERE partial`,
-}
-
-func (x *examination) queueIndex(ctx context.Context, db feed.Database, subject declaration, table string, t documents.Tables) error {
-	indexed, err := holds(ctx, db, partialIndexSQL[db.Engine()], table)
-	if err == nil && !indexed {
-		x.warn("DOCUMENT_WITHOUT_INDEX", subject.name,
-			fmt.Sprintf("%s: the changed webhook reads all of %s each second", subject, t.Updates.Name),
-			documents.QueueIndexDDL(t.Updates.Name, db.Engine(), t.Identity()))
+// documentIndexes warns of the reads of a table of edits that no index serves.
+func (x *examination) documentIndexes(ctx context.Context, subject declaration, doc config.Document, t documents.Tables) error {
+	name, engine := t.Updates.Name, t.Updates.Engine
+	indexes, err := sqldialect.Of(engine).Indexes(ctx, sqldialect.Latest{DB: x.db}, name)
+	if err != nil {
+		return err
 	}
-	return err
+	findsDocument := func(i sqlinfo.Index) bool { return i.IsWhole() && slices.Contains(t.Reference, i.Columns[0].Name) }
+	if !slices.ContainsFunc(indexes, findsDocument) {
+		x.warn("DOCUMENT_WITHOUT_INDEX", subject.name,
+			fmt.Sprintf("%s: opening a document reads all of %s", subject, name),
+			indexDDL(name, engine, t.Identity()))
+	}
+	findsChanged := func(i sqlinfo.Index) bool { return i.Partial && !i.Invalid }
+	if doc.Options().Notifies() && !slices.ContainsFunc(indexes, findsChanged) {
+		x.warn("DOCUMENT_WITHOUT_INDEX", subject.name,
+			fmt.Sprintf("%s: the changed webhook reads all of %s each second", subject, name),
+			documents.QueueIndexDDL(name, engine, t.Identity()))
+	}
+	return nil
 }
 
 // reusedKeys points out an integer key that the database does not keep from coming back. An editor
 // that still has a deleted row's document would send its text to the next row with that key.
-func (x *examination) reusedKeys(ctx context.Context, db feed.Database, subject declaration, entity *row.Table) error {
+func (x *examination) reusedKeys(subject declaration, entity *row.Table) {
 	key := entity.Columns[entity.Key[0]]
 	isInteger := key.Type.Kind == row.Int || key.Type.Affinity == row.AffinityInteger
 	if len(entity.Key) > 1 || !isInteger || key.Default != "" || key.Computed {
-		return nil
+		return
 	}
 	fix := "let a sequence generate the key"
-	if db.Engine() == row.SQLite {
-		if counts, err := hasAutoincrement(ctx, db, entity.Name.Table); err != nil || counts {
-			return err
-		}
+	if entity.Engine == row.SQLite {
 		fix = "declare the key INTEGER PRIMARY KEY AUTOINCREMENT"
 	}
 	x.hint("KEY_REUSED", subject.name,
 		fmt.Sprintf("%s: if a key of %s is ever used again during an outage, an open editor or a copy on a device can send the deleted row's text to the new one", subject, entity.Name),
 		"to rule that out, "+fix)
-	return nil
-}
-
-// hasAutoincrement knows of a table only after its first insert.
-func hasAutoincrement(ctx context.Context, db feed.Database, table string) (bool, error) {
-	exists, err := holds(ctx, db, "SELECT '' FROM sqlite_schema WHERE name = 'sqlite_sequence'")
-	if err != nil || !exists {
-		return false, err
-	}
-	return holds(ctx, db, "SELECT '' FROM sqlite_sequence WHERE name = ?1 COLLATE NOCASE", table)
 }

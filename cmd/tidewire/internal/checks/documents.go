@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/internal/finding"
@@ -156,12 +157,7 @@ func holds(ctx context.Context, db feed.Database, sql string, args ...any) (bool
 func selectTexts(ctx context.Context, db feed.Database, sql string, args ...any) ([]row.Row, error) {
 	engine := db.Engine()
 	result := &row.Table{Engine: engine, Columns: []row.Column{{Type: row.Type{Kind: row.Text, Engine: engine}}}}
-	var found []row.Row
-	err := db.Read(ctx, func(s feed.Snapshot) (err error) {
-		found, err = s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: args})
-		return err
-	})
-	return found, err
+	return sqldialect.Latest{DB: db}.Select(ctx, feed.Select{Table: result, SQL: sql, Args: args})
 }
 
 // isSupabase reports whether the database has the roles through which Supabase's API serves tables.
@@ -176,36 +172,15 @@ func isSupabase(ctx context.Context, db feed.Database) bool {
 func (x *examination) updatesTable(ctx context.Context, db feed.Database, subject declaration, doc config.Document, t documents.Tables) error {
 	name := t.Updates.Name
 	x.passed("%s: table %s", subject, name)
-	table := sqltext.QuoteTable(name)
-	if db.Engine() == row.SQLite {
-		table = name.Table
-	}
-	indexed := false
-	for _, column := range t.Reference {
-		leads, err := holds(ctx, db, leadingIndexSQL[db.Engine()], table, column)
-		if err != nil {
-			return err
-		}
-		indexed = indexed || leads
-	}
-	if !indexed {
-		x.warn("DOCUMENT_WITHOUT_INDEX", subject.name,
-			fmt.Sprintf("%s: opening a document reads all of %s", subject, name),
-			indexDDL(name, db.Engine(), t.Identity()))
-	}
-	if doc.Options().Notifies() {
-		if err := x.queueIndex(ctx, db, subject, table, t); err != nil {
-			return err
-		}
-	}
-	if err := x.reusedKeys(ctx, db, subject, t.Entity); err != nil {
+	if err := x.documentIndexes(ctx, subject, doc, t); err != nil {
 		return err
 	}
+	x.reusedKeys(subject, t.Entity)
 	if db.Engine() == row.SQLite {
 		return x.documentCascade(ctx, db, subject, t)
 	}
 	open, err := holds(ctx, db, `SELECT '' FROM pg_class, pg_roles WHERE pg_class.oid = $1::regclass AND NOT relrowsecurity
-		AND rolname IN ('anon', 'authenticated') AND has_any_column_privilege(pg_roles.oid, pg_class.oid, 'SELECT, INSERT')`, table)
+		AND rolname IN ('anon', 'authenticated') AND has_any_column_privilege(pg_roles.oid, pg_class.oid, 'SELECT, INSERT')`, sqltext.QuoteTable(name))
 	if err != nil {
 		return err
 	}
@@ -267,11 +242,4 @@ func (x *examination) exposedUpdates(cfg config.Config, subject declaration, upd
 	for _, q := range cfg.Queries {
 		warn("query", q.Name, q.From)
 	}
-}
-
-// leadingIndexSQL takes a table and a column, and finds an index of all rows that begins with it.
-var leadingIndexSQL = map[row.Engine]string{
-	row.PostgreSQL: `SELECT '' FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
-		WHERE indrelid = $1::regclass AND attname = $2 AND indisvalid AND indpred IS NULL`,
-	row.SQLite: `SELECT '' FROM pragma_index_list(?1) i, pragma_index_info(i.name) c WHERE c.seqno = 0 AND c.name = ?2 AND NOT i.partial`,
 }

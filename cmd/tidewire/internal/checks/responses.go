@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/syntax"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -37,7 +36,7 @@ func (x *examination) responses(ctx context.Context) {
 			}
 		}
 	}
-	unique := sync.OnceValue(func() uniqueColumns { return readUniqueColumns(ctx, x.db) })
+	unique := sync.OnceValue(func() uniqueKeys { return readUniqueKeys(ctx, x.db) })
 	for _, q := range x.declared.Queries {
 		if !q.Definition.Derived() && slices.Contains(updated, q.Definition.Entity) {
 			x.uniqueInputs(q, unique)
@@ -83,7 +82,7 @@ func (x *examination) restricted(ctx context.Context, m config.Mutation, columns
 }
 
 // uniqueInputs warns of a query that finds rows by a value which may be meant as a secret.
-func (x *examination) uniqueInputs(q *query.Query, unique func() uniqueColumns) {
+func (x *examination) uniqueInputs(q *query.Query, unique func() uniqueKeys) {
 	def := q.Definition
 	others := x.cfg
 	others.Queries = slices.Clone(others.Queries)
@@ -127,44 +126,6 @@ func columnsEqualToInputs(where string) (columns []string) {
 		}
 	}
 	return columns
-}
-
-// uniqueColumns has, for each table, the columns that have a unique index of their own. SQLite's
-// tables have no schema here, and their names are in lower case.
-type uniqueColumns map[row.Name][]string
-
-var uniqueColumnsSQL = map[row.Engine]string{
-	row.PostgreSQL: `SELECT nspname::text, relname::text, attname::text FROM pg_catalog.pg_index
-		JOIN pg_catalog.pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
-		JOIN pg_catalog.pg_class c ON c.oid = indrelid JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
-		WHERE indisunique AND indnkeyatts = 1`,
-	row.SQLite: `SELECT '', t.name, (SELECT coalesce(group_concat(name), '') FROM pragma_index_info(l.name))
-		FROM sqlite_schema AS t, pragma_index_list(t.name) AS l WHERE t.type = 'table' AND l."unique"`,
-}
-
-// readUniqueColumns takes one statement for all tables. After an error it returns no columns.
-func readUniqueColumns(ctx context.Context, db feed.Database) uniqueColumns {
-	engine := db.Engine()
-	text := row.Column{Type: row.Type{Kind: row.Text, Engine: engine}}
-	result := &row.Table{Engine: engine, Columns: []row.Column{text, text, text}}
-	var rows []row.Row
-	err := db.Read(ctx, func(s feed.Snapshot) (err error) {
-		rows, err = s.Select(ctx, feed.Select{Table: result, SQL: uniqueColumnsSQL[engine]})
-		return err
-	})
-	if err != nil {
-		return nil
-	}
-	unique := uniqueColumns{}
-	for _, r := range rows {
-		table := comparableName(engine, row.Name{Schema: r[0].Text(), Table: r[1].Text()})
-		unique[table] = append(unique[table], r[2].Text())
-	}
-	return unique
-}
-
-func (u uniqueColumns) has(t *row.Table, column string) bool {
-	return slices.Contains(u[comparableName(t.Engine, t.Identity())], column)
 }
 
 func comparableName(engine row.Engine, name row.Name) row.Name {
