@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
@@ -68,7 +68,7 @@ func (d *dev) database(ctx context.Context, cfg config.Config) (*devDatabase, er
 	if db := d.databases[cfg.Database]; db != nil {
 		return db, nil
 	}
-	path, isFile := strings.CutPrefix(string(cfg.Database), "sqlite:")
+	path, isFile := dburl.File(string(cfg.Database))
 	if !isFile && d.now.Load() == nil && d.source.database == "" {
 		_, closeDB, err := server.AwaitDatabase(ctx, cfg, d.Log)
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 )
 
 // initCmd is `tidewire init`. It changes neither the database nor an existing file.
@@ -120,6 +121,7 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 		return nil, "", err
 	}
 	options := scaffold.Options{Tables: c.Tables, Queries: scaffold.Queries(c.Queries), RowSecurity: security, CopyPolicies: c.CopyPolicies}
+	_, isFile := dburl.File(string(cfg.Database))
 	plan, err := propose(ctx, cfg, options, p.stderr)
 	switch {
 	case err != nil:
@@ -129,7 +131,7 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 		return nil, "", errors.New("found no usable table: run your migrations first, and check --database and --tables")
 	case url == getenv("DATABASE_URL"):
 		return plan, "${DATABASE_URL}", nil
-	case strings.HasPrefix(string(cfg.Database), "sqlite:"):
+	case isFile:
 		return plan, scaffold.Literal(string(cfg.Database)), nil
 	case url != getenv(databaseVariable):
 		secrets[databaseVariable] = url

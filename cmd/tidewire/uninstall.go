@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
@@ -37,7 +38,8 @@ func (c *uninstallCmd) Run(ctx context.Context, p *program) (err error) {
 		cfg.Database = config.Secret(at)
 		return c.fromPostgres(ctx, p, cfg)
 	}
-	return uninstallSQLite(ctx, p, strings.TrimPrefix(at, "sqlite:"))
+	path, _ := dburl.File(at)
+	return uninstallSQLite(ctx, p, path)
 }
 
 func (c *uninstallCmd) fromPostgres(ctx context.Context, p *program, cfg config.Config) error {

@@ -9,12 +9,26 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/live/row"
 )
 
 var (
 	postgresScheme = regexp.MustCompile(`^(?i:(jdbc:)?(postgres|postgresql|postgis|pgsql|psql|ecto)(\+\w+)?)://`)
 	keywordValue   = regexp.MustCompile(`^(\w+ *=.*\s)?(host|hostaddr|dbname|user|service) *=`)
 )
+
+// Parse returns the engine of a configured database, and the URL or the path that its adapter
+// opens. known is false if the text names no database.
+func Parse(text string) (engine row.Engine, location string, known bool) {
+	if path, isFile := File(text); isFile {
+		return row.SQLite, path, path != ""
+	}
+	return row.PostgreSQL, text, IsPostgres(text)
+}
+
+// File returns the path of a configured database that is a file, and otherwise the text itself.
+func File(text string) (path string, isFile bool) { return strings.CutPrefix(text, "sqlite:") }
 
 // IsPostgres reports whether text is a PostgreSQL URL or a keyword/value connection string.
 func IsPostgres(text string) bool {

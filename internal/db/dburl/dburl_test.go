@@ -6,6 +6,26 @@ import (
 	"github.com/tidewire/tidewire/internal/db/dburl"
 )
 
+func TestParse(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"sqlite:data/app.db": "sqlite data/app.db",
+		"postgres://h/d":     "postgresql postgres://h/d",
+		"host=h dbname=d":    "postgresql host=h dbname=d",
+		"mysql://h/d":        "",
+		"sqlite:":            "",
+		"":                   "",
+	} {
+		got := ""
+		if engine, location, known := dburl.Parse(text); known {
+			got = engine.String() + " " + location
+		}
+		if got != want {
+			t.Errorf("Parse(%q) = %q, want %q", text, got, want)
+		}
+	}
+}
+
 func FuzzPostgres(f *testing.F) {
 	for text, want := range map[string]string{
 		"postgres://h/d?sslmode=no-verify&a=b":            "postgres://h/d?a=b&sslmode=require",

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/storage/postgres"
@@ -21,7 +22,7 @@ func (x *examination) inspectDatabase(ctx context.Context) {
 		x.passed("database: none, so there are no live queries")
 		return
 	}
-	if path, ok := strings.CutPrefix(string(x.cfg.Database), "sqlite:"); ok && !x.canOpen(path) {
+	if path, ok := dburl.File(string(x.cfg.Database)); ok && !x.canOpen(path) {
 		return
 	}
 	late := func() error { return server.ReachedLimit(ctx) }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/forwarded"
@@ -156,7 +157,7 @@ func (c *Config) checkTogether() error {
 	}
 	for at, store := range map[string]string{"streams.channels": c.Streams.Channels, "streams.objects": c.Streams.Objects} {
 		kept, inFile := strings.CutPrefix(store, "sqlite:")
-		followed, isFile := strings.CutPrefix(string(c.Database), "sqlite:")
+		followed, isFile := dburl.File(string(c.Database))
 		if inFile && isFile && filepath.Clean(kept) == filepath.Clean(followed) {
 			return Errorf("database and %s are the same file: give %s a file of its own", at, at)
 		}
@@ -170,7 +171,7 @@ func (c *Config) checkQueries() error {
 			return Errorf("%s needs database, or DATABASE_URL or TIDEWIRE_DATABASE in the environment", at)
 		}
 	}
-	if db := string(c.Database); db != "" && !isPostgres(db) && (!strings.HasPrefix(db, "sqlite:") || db == "sqlite:") {
+	if _, _, known := dburl.Parse(string(c.Database)); c.Database != "" && !known {
 		return Errorf("database: want sqlite:FILE or postgres://…")
 	}
 	entities := map[string]bool{}

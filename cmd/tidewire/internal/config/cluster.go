@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/url"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/dburl"
 )
 
 // url is the address of the engine.
@@ -23,12 +25,13 @@ const clusterDatabase = "database"
 func (c *Config) checkCluster() error {
 	given := c.Cluster != Defaults().Cluster
 	url := c.ClusterURL()
+	_, isFile := dburl.File(string(c.Database))
 	switch {
 	case !given:
 		return nil
 	case c.Cluster.Engine == "":
 		return Errorf("cluster.engine is missing: want %s, postgres://…, redis://… or nats://…", clusterDatabase)
-	case strings.HasPrefix(string(c.Database), "sqlite:"):
+	case isFile:
 		return Errorf("cluster and a database in SQLite exclude each other: SQLite is a file of one machine, so the other nodes would not see it. Move the data to PostgreSQL, or remove cluster")
 	case url == "":
 		return Errorf("cluster.engine is %s, and database is missing", clusterDatabase)

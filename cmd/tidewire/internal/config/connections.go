@@ -3,7 +3,6 @@ package config
 import (
 	"net"
 	"strconv"
-	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -48,7 +47,7 @@ func (s ConnectionShares) OnDatabaseServer() int {
 }
 
 func (c *Config) hasPostgres() bool {
-	return c.Database != "" && !strings.HasPrefix(string(c.Database), "sqlite:")
+	return isPostgres(string(c.Database))
 }
 
 // hostOf returns the host and port of a PostgreSQL URL, or "" if there is none.

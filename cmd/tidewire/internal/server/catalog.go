@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -26,11 +25,9 @@ func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.C
 	c.Schema = dburl.Schema(string(cfg.Database))
 	c.Table = func(name row.Name) (_ *row.Table, err error) {
 		if tables[name] == nil {
-			if tables[name], err = db.Table(ctx, name); err != nil && db.Engine() == row.PostgreSQL && Away(err) {
-				err = fmt.Errorf("%w: %w", ErrUnreachable, err)
-			}
+			tables[name], err = db.Table(ctx, name)
 		}
-		return tables[name], err
+		return tables[name], markOutage(db, err)
 	}
 	for _, e := range cfg.Entities {
 		c.Entities[e.Name] = query.Visibility{
@@ -60,10 +57,7 @@ func ForeignKeyReader(
 	}
 	return func(table row.Name) ([]sqlinfo.ForeignKey, error) {
 		keys, err := read(table)
-		if err != nil && db.Engine() == row.PostgreSQL && Away(err) {
-			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
-		}
-		return keys, err
+		return keys, markOutage(db, err)
 	}
 }
 

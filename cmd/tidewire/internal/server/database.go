@@ -11,8 +11,10 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/nats"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/postgres/pglog"
@@ -30,23 +32,50 @@ func InspectDatabase(ctx context.Context, cfg config.Config, log *slog.Logger) (
 	return openDatabase(ctx, cfg, true, log)
 }
 
+// adapters has all that the server knows of each kind of database.
+var adapters = map[row.Engine]struct {
+	open func(ctx context.Context, location string, cfg config.Config, inspect bool, log *slog.Logger) (feed.Database, func(), error)
+	// away reports whether an error means an outage, and not a wrong declaration.
+	away func(error) bool
+}{
+	row.PostgreSQL: {openPostgres, Away},
+	row.SQLite:     {openSQLite, func(error) bool { return false }},
+}
+
 func openDatabase(ctx context.Context, cfg config.Config, inspect bool, log *slog.Logger) (db feed.Database, closeDB func(), err error) {
-	at, o := cfg.Database, cfg.Postgres
-	if at == "" {
+	if cfg.Database == "" {
 		return nil, func() {}, nil
 	}
-	if path, ok := strings.CutPrefix(string(at), "sqlite:"); ok {
-		if _, err := os.Stat(path); err != nil { // opening would create it
-			return nil, nil, config.Errorf("database: %v: create the file with your application", err)
-		}
-		db, err := sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Inspect: inspect, Logger: log})
-		if err != nil {
-			return nil, nil, config.Errorf("database: %v", err)
-		}
-		return db, func() { _ = db.Close() }, nil
+	engine, location, known := dburl.Parse(string(cfg.Database))
+	if !known {
+		return nil, nil, config.Errorf("database: want sqlite:FILE or postgres://…")
 	}
+	return adapters[engine].open(ctx, location, cfg, inspect, log)
+}
+
+// markOutage wraps an error of a database in [ErrUnreachable] if it means an outage.
+func markOutage(db feed.Database, err error) error {
+	if err != nil && adapters[db.Engine()].away(err) {
+		return fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	return err
+}
+
+func openSQLite(_ context.Context, path string, _ config.Config, inspect bool, log *slog.Logger) (feed.Database, func(), error) {
+	if _, err := os.Stat(path); err != nil { // opening would create it
+		return nil, nil, config.Errorf("database: %v: create the file with your application", err)
+	}
+	db, err := sqlite.OpenDatabase(path, sqlite.DatabaseOptions{Inspect: inspect, Logger: log})
+	if err != nil {
+		return nil, nil, config.Errorf("database: %v", err)
+	}
+	return db, func() { _ = db.Close() }, nil
+}
+
+func openPostgres(ctx context.Context, url string, cfg config.Config, inspect bool, log *slog.Logger) (feed.Database, func(), error) {
+	o := cfg.Postgres
 	pg, err := postgres.Open(ctx, postgres.Options{
-		URL: string(at), ReplicationURL: string(o.ReplicationURL), Slot: o.Slot, Publication: o.Publication,
+		URL: url, ReplicationURL: string(o.ReplicationURL), Slot: o.Slot, Publication: o.Publication,
 		Connections: cfg.Connections().Database, Reads: o.ReadConnections, Writes: o.WriteConnections,
 		MaxTransaction: o.TransactionBytes, Inspect: inspect, Logger: log,
 		TimestampsUTC: strings.EqualFold(o.Timestamps, "utc"),

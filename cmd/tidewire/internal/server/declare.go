@@ -214,9 +214,7 @@ func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewir
 		if err == nil {
 			err = exposure.ResponderOf(w).CheckWhere(ctx, rowguard.LinkOf(node).Exposure)
 		}
-		if err != nil && db.Engine() == row.PostgreSQL && Away(err) {
-			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
-		}
+		err = markOutage(db, err)
 	}
 	if err != nil {
 		return w, err
@@ -235,10 +233,7 @@ func requirementOf(ctx context.Context, db feed.Database, catalog query.Catalog,
 		return nil, err
 	}
 	*inputs.RulesOf(require) = m.InputRules()
-	if err = require.Prepare(ctx); err != nil && db.Engine() == row.PostgreSQL && Away(err) {
-		err = fmt.Errorf("%w: %w", ErrUnreachable, err)
-	}
-	return require, err
+	return require, markOutage(db, require.Prepare(ctx))
 }
 
 // reason returns the text of an error without the name, which the place contains already.
@@ -383,13 +378,11 @@ func tableOf(ctx context.Context, db feed.Database, from string) (*row.Table, er
 		return nil, nil
 	}
 	table, err := db.Table(ctx, row.ParseName(db.Engine(), from))
-	if err != nil {
-		if db.Engine() == row.PostgreSQL && Away(err) {
-			return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
-		}
+	err = markOutage(db, err)
+	if err != nil && !errors.Is(err, ErrUnreachable) {
 		return nil, fmt.Errorf("from: %w", err)
 	}
-	return table, nil
+	return table, err
 }
 
 // declare declares the channels and the objects. In development it also opens all others.

@@ -3,13 +3,11 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // analyzer returns a [query.Catalog.Analyze] that asks about each statement once.
@@ -26,8 +24,8 @@ func analyzer(ctx context.Context, db feed.Database) func(string) (*sqlinfo.Sele
 		info, err := a.AnalyzeSelect(ctx, sql)
 		if err == nil {
 			known[sql] = info
-		} else if db.Engine() == row.PostgreSQL && !errors.Is(err, sqlinfo.ErrRejected) && Away(err) {
-			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
+		} else if !errors.Is(err, sqlinfo.ErrRejected) {
+			err = markOutage(db, err)
 		}
 		return info, err
 	}

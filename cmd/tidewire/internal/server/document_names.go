@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/live/feed"
@@ -23,10 +24,8 @@ type DocumentNames struct {
 // ReadDocumentNames looks up the primary keys on which the answer depends. db may be nil. A key
 // that cannot be read stays unknown: see [documents.Declared.Undecided].
 func ReadDocumentNames(ctx context.Context, db feed.Database, cfg config.Config) DocumentNames {
-	names := DocumentNames{Engine: row.PostgreSQL}
-	if strings.HasPrefix(string(cfg.Database), "sqlite:") {
-		names.Engine = row.SQLite
-	}
+	var names DocumentNames
+	names.Engine, _, _ = dburl.Parse(string(cfg.Database))
 	for _, d := range cfg.Documents {
 		declared := documents.Declared{Pattern: d.Pattern, Options: d.Options()}
 		entity := slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == d.Row.Entity })
