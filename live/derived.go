@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -112,7 +113,7 @@ func (rd *reading) failsOnData() bool {
 	case errors.As(rd.err, &state):
 		return sqlinfo.DependsOnData(state.SQLState())
 	case !handwritten:
-		return rd.plan.q.Table.Engine == row.SQLite && errors.As(rd.err, &cause) && !cause.Temporary()
+		return sqldialect.Of(rd.plan.q.Table.Engine).Embedded && errors.As(rd.err, &cause) && !cause.Temporary()
 	}
-	return errors.Is(rd.err, ErrRefused) || rd.plan.q.Table.Engine == row.SQLite
+	return errors.Is(rd.err, ErrRefused) || sqldialect.Of(rd.plan.q.Table.Engine).Embedded
 }

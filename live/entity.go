@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -97,7 +98,10 @@ func (d *declarations) declareEntity(en Entity) error {
 	if en.Name == "" || en.From == "" {
 		return refuse("an entity needs a name and a table")
 	}
-	secured := en.RowSecurity || en.ImportedPolicies != "" && d.db.Engine() == row.PostgreSQL
+	if err := sqldialect.Check(d.db.Engine()); err != nil {
+		return refuse("%v", err)
+	}
+	secured := en.RowSecurity || en.ImportedPolicies != "" && sqldialect.Of(d.db.Engine()).RowSecurity
 	if err := d.policies.Check(); secured && err != nil {
 		return refuse("%v", err)
 	}
@@ -179,6 +183,9 @@ func (d *declarations) declareOver(entity string, def query.Definition, policy P
 // ownTableLocked notes that a query names its table itself. It returns an error if the table
 // belongs to an entity.
 func (d *declarations) ownTableLocked(def query.Definition) error {
+	if err := sqldialect.Check(d.db.Engine()); err != nil {
+		return fmt.Errorf("%w: query %q: %w", query.ErrDefinition, def.Name, err)
+	}
 	table := d.tableName(def.From)
 	if of, known := d.entities.tables[table]; known && of == "" {
 		return fmt.Errorf("query %q: the table %s belongs to an entity: name the entity instead", def.Name, def.From)
@@ -202,14 +209,10 @@ func (d *declarations) writableBeside(entity string) (columns []string) {
 
 // tableName returns one text for all ways to name a table.
 func (d *declarations) tableName(from string) string {
-	schema := "public."
-	if d.db.Engine() == row.SQLite {
-		schema, from = "main.", strings.ToLower(from)
+	if sqldialect.Of(d.db.Engine()).FoldsNames {
+		from = strings.ToLower(from)
 	}
-	if !strings.Contains(from, ".") {
-		from = schema + from
-	}
-	return from
+	return row.ParseName(d.db.Engine(), from).String()
 }
 
 // both joins two policies. A row is shown if both allow it, and hidden if one of them denies it,

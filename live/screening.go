@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -19,9 +20,6 @@ import (
 // screenedReads is how many reads are screened after a failure. The next one tries the cheaper way
 // again, since the value may have been repaired.
 const screenedReads = 4
-
-// screenedKeys bounds the keys of one statement. SQLite takes a parameter for each value.
-var screenedKeys = map[row.Engine]int{row.SQLite: 250, row.PostgreSQL: 2500}
 
 func (rd *reading) canScreen() bool {
 	return rd.en.ident.t.policy != nil && plans.Of(rd.bound.Query).Screening != nil
@@ -42,7 +40,11 @@ func (q *question) selectScreened(ctx context.Context, s feed.Snapshot) error {
 	if err != nil {
 		return err
 	}
-	for keys := range slices.Chunk(page.keys, screenedKeys[rd.bound.Query.Table.Engine]) {
+	perStatement := 250 // Each value is a parameter.
+	if sqldialect.Of(rd.bound.Query.Table.Engine).ArrayParams {
+		perStatement = 2500
+	}
+	for keys := range slices.Chunk(page.keys, perStatement) {
 		if rd.err != nil || rd.full() {
 			rd.beyond = true
 			break

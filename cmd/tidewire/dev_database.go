@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
@@ -106,7 +107,7 @@ func (d *dev) open(ctx context.Context, cfg config.Config, how *devFeed) (feed.D
 	db, err := d.database(ctx, cfg)
 	switch {
 	case err != nil:
-	case db.catalog.Engine() == row.PostgreSQL:
+	case !sqldialect.Of(db.catalog.Engine()).Embedded:
 		err = db.choosePublication(ctx, &cfg, d.source.database != "", how)
 	case db.remove != nil:
 		how.note("Adds _tidewire_* tables and triggers to the file and removes them on exit. Uses WAL mode.")

@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/node/rest"
 )
@@ -52,7 +53,7 @@ func (d *dev) withPreviews(ctx context.Context, cfg config.Config) (config.Confi
 	if err != nil {
 		return cfg, page, err
 	}
-	page.Engine = map[row.Engine]string{row.PostgreSQL: "PostgreSQL", row.SQLite: "SQLite"}[d.databases[cfg.Database].catalog.Engine()]
+	page.Engine = sqldialect.Of(d.databases[cfg.Database].catalog.Engine()).Title
 	page.note("Warning: --database previews every row, ignoring row-level security and access rules.")
 	prefix, guard := "", "public"
 	if page.Private {

@@ -148,14 +148,14 @@ func (c *compiler) aggregateValue(src *source, text string) (col row.Column, a t
 	case function == "count":
 		typ = c.kind(row.Int)
 	case function != "sum":
-		if c.sqlite() { // the result of a function has no collation
+		if c.q.dialect().DynamicTypes { // the result of a function has no collation
 			typ.Collation = row.C
 		} else if k == row.Bool || k == row.UUID || k == row.JSON {
 			err = fmt.Errorf("column %s is %s, which has no %s", col.Name, k, function)
 		}
 	case k != row.Int && k != row.Float && k != row.Numeric && !typ.Numbers():
 		err = fmt.Errorf("column %s is %s, which has no sum", col.Name, k)
-	case k == row.Int && typ.Bits == 64 && !c.sqlite():
+	case k == row.Int && typ.Bits == 64 && !c.q.dialect().DynamicTypes:
 		typ = row.Type{Kind: row.Numeric}
 	}
 	notNull := function == "count" || col.NotNull && len(c.q.Definition.Group) > 0

@@ -102,9 +102,9 @@ func (k clock) comparesInMemory(column row.Type) bool {
 	case k.shift.Months != 0: // January 29 to 31 all lead to the last day of February.
 		return false
 	case k.reader != nil:
-		padded := column.Engine == row.PostgreSQL && column.Collation == row.RTrim
+		padded := !isDynamic(column) && column.Collation == row.RTrim
 		return !padded && column.Kind != row.JSON
-	case column.Engine == row.SQLite:
+	case isDynamic(column):
 		v, _ := k.read()
 		converted := column.Affinity == row.AffinityText && v.Kind() != row.Text
 		return !converted && column.Kind != row.JSON

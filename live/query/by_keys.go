@@ -30,7 +30,7 @@ func (w *writer) hasKeyOf(rows []row.Row) {
 	w.text(") IN (SELECT * FROM ")
 	isArray := func(column int) bool { return w.q.Table.Columns[column].Type.Kind == row.Array }
 	switch {
-	case w.q.Table.Engine == row.SQLite:
+	case !w.q.dialect().ArrayParams:
 		w.keysAsValues(rows)
 	case slices.ContainsFunc(w.q.Table.Key, isArray): // PostgreSQL has no arrays of arrays.
 		w.keysAsValues(rows)

@@ -38,7 +38,7 @@ func (c *compiler) clock(now, column syntax.Operand) syntax.Operand {
 		k.reader = timeformat.ReaderOf(col)
 		c.instants += bit(k.reader != nil)
 	}
-	if c.sqlite() {
+	if c.q.dialect().DynamicTypes {
 		k.typ = c.kind(row.Dynamic)
 	}
 	if _, err := k.read(); err != nil {

@@ -73,7 +73,7 @@ func (w *writer) present() (first, last time.Time) {
 		return now, now
 	}
 	first = w.writeTime.Truncate(time.Millisecond)
-	if w.q.Table.Engine == row.SQLite {
+	if w.q.dialect().StatementClock != "" {
 		return first, now
 	}
 	return first, first.Add(time.Millisecond)
@@ -140,9 +140,10 @@ func (w *writer) instantLeaf(n *node, k clock, value string) {
 	first, last := k.shifted(began), k.shifted(ended)
 	instant := w.instantOf(n.col, k, value)
 	notAfter := func() string {
-		if w.writeTime != nil && n.sqlite { // This very statement may compute a default.
+		// This very statement may compute a default.
+		if clock := w.q.dialect().StatementClock; w.writeTime != nil && clock != "" {
 			shift := w.integer(last.UnixMilli() - ended.UnixMilli())
-			return instant + " <= round(unixepoch('subsec') * 1000) + " + shift
+			return instant + " <= " + clock + " + " + shift
 		}
 		return instant + " <= " + w.integer(last.UnixMilli())
 	}
@@ -209,7 +210,7 @@ func (w *writer) indexRanges(n *node, k clock, column string, now time.Time) (ra
 		}
 		// SQLite sorts numbers before texts, so an end alone covers them. Most rows are in the
 		// past, and with several ranges a query with a limit would have to sort them all.
-		if !n.sqlite || t.Type.Affinity == row.AffinityText || !hasStart && w.q.Definition.Limit > 0 {
+		if !n.dynamic || t.Type.Affinity == row.AffinityText || !hasStart && w.q.Definition.Limit > 0 {
 			return []string{strings.Join(bounds, " AND ")}
 		}
 		if !hasStart {
@@ -236,10 +237,10 @@ func (w *writer) indexRanges(n *node, k clock, column string, now time.Time) (ra
 			to = min(to, math.Ceil(s.Number(now.Add(time.Hour))))
 		}
 		bounds := slices.Concat(bound(" >= ", from), bound(" <= ", to))
-		if n.sqlite && math.IsInf(from, 0) { // It takes an open range for a quarter of the table.
+		if n.dynamic && math.IsInf(from, 0) { // It takes an open range for a quarter of the table.
 			bounds = append(bounds, column+" >= -9e999")
 		}
-		if n.sqlite && math.IsInf(to, 0) {
+		if n.dynamic && math.IsInf(to, 0) {
 			bounds = append(bounds, column+" <= 9e999")
 		}
 		ranges = append(ranges, strings.Join(bounds, " AND "))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/internal/like"
 	"github.com/tidewire/tidewire/live/row"
@@ -110,8 +111,8 @@ type node struct {
 	fold     bool   // LIKE ignores case
 	byLocale bool   // it does so for a stored column, by a locale that only the database knows
 	exact    bool   // the leaf can be matched here
-	sqlite   bool
-	bare     bool // SQLite: the column is on the right side of an IN, where affinity and collation do not apply
+	dynamic  bool   // the database has dynamic types
+	bare     bool   // SQLite: the column is on the right side of an IN, where affinity and collation do not apply
 	collate  row.Collation
 	sub      *subquery
 	search   *PredicateSearch
@@ -313,7 +314,7 @@ func (c *compiler) test(t syntax.Test, not bool) *node {
 	case "like", "ilike":
 		return c.like(t, not)
 	case "distinct":
-		if o := t.Args[0]; c.q.Table.Engine == row.SQLite && (o.Kind == syntax.IsTrue || o.Kind == syntax.IsFalse) {
+		if o := t.Args[0]; c.q.dialect().DynamicTypes && (o.Kind == syntax.IsTrue || o.Kind == syntax.IsFalse) {
 			c.fail(o.Pos, "SQLite reads this as a test of truth: write 1 or 0")
 		}
 	}
@@ -325,7 +326,7 @@ func (c *compiler) test(t syntax.Test, not bool) *node {
 }
 
 func (c *compiler) leaf(o op) *node {
-	return &node{op: o, col: -1, col2: -1, exact: true, sqlite: c.q.Table.Engine == row.SQLite}
+	return &node{op: o, col: -1, col2: -1, exact: true, dynamic: c.q.dialect().DynamicTypes}
 }
 
 // rerun marks a leaf that only the database can decide.
@@ -358,7 +359,7 @@ func (c *compiler) boolean(t syntax.Test, not bool) *node {
 	case syntax.IsColumn:
 		n := c.leaf(opTrue)
 		n.col = c.use(o)
-		if typ := c.typ(n.col); typ.Engine == row.PostgreSQL && typ.Kind != row.Bool {
+		if typ := c.typ(n.col); !isDynamic(typ) && typ.Kind != row.Bool {
 			c.fail(o.Pos, "column %s is %s, not boolean", o.Text, typ.Kind)
 		}
 		return flip(n)
@@ -486,7 +487,7 @@ func (c *compiler) asReal(t syntax.Test) {
 // member compares the left side of an IN with one of its values. If the value is a column, SQLite
 // treats it as an expression and follows the rules of the left side alone.
 func (c *compiler) member(left syntax.Operand, o op, right syntax.Operand) *node {
-	if c.q.Table.Engine == row.PostgreSQL || right.Kind != syntax.IsColumn {
+	if !c.q.dialect().DynamicTypes || right.Kind != syntax.IsColumn {
 		return c.compare(left, o, right)
 	}
 	if left.Kind == syntax.IsColumn {
@@ -560,7 +561,7 @@ func (c *compiler) compare(left syntax.Operand, o op, right syntax.Operand) *nod
 // pair checks the comparison of two columns.
 func (c *compiler) pair(n *node, left, right syntax.Operand) {
 	a, b := c.typ(n.col), c.typ(n.col2)
-	if a.Engine == row.SQLite {
+	if isDynamic(a) {
 		if a.Affinity != b.Affinity && !(a.Affinity.Number() && b.Affinity.Number()) {
 			c.rerun(n, "columns %s and %s have different affinity, so one of them is converted", left.Text, right.Text)
 		}
@@ -599,21 +600,21 @@ func (c *compiler) like(t syntax.Test, not bool) *node {
 	n.col = c.use(t.Left)
 	typ := c.typ(n.col)
 	n.collate = typ.Collation
-	sqlite := typ.Engine == row.SQLite
+	dynamic, folds := isDynamic(typ), sqldialect.Of(typ.Engine).LikeFoldsCase
 	citext := isCitext(typ)
-	n.fold = sqlite || t.Op == "ilike"
+	n.fold = folds || t.Op == "ilike"
 	switch {
-	case sqlite && t.Op == "ilike":
+	case folds && t.Op == "ilike":
 		c.fail(t.Pos, "SQLite has no ILIKE: its LIKE ignores the case of ASCII letters")
-	case !sqlite && typ.Kind != row.Text && !citext:
+	case !dynamic && typ.Kind != row.Text && !citext:
 		c.fail(t.Pos, "column %s is %s, not text", t.Left.Text, typ.Kind)
 	}
-	if !sqlite {
+	if !folds {
 		n.escape = `\`
 	}
 	if t.Escape != nil {
 		n.escape = *t.Escape
-		if utf8.RuneCountInString(n.escape) > 1 || sqlite && n.escape == "" || n.escape == "%" || n.escape == "_" {
+		if utf8.RuneCountInString(n.escape) > 1 || folds && n.escape == "" || n.escape == "%" || n.escape == "_" {
 			c.fail(t.Pos, "ESCAPE takes one character that is no wildcard")
 		}
 	}
@@ -630,9 +631,9 @@ func (c *compiler) like(t syntax.Test, not bool) *node {
 		c.fail(o.Pos, "a pattern must be a string")
 	}
 	switch {
-	case sqlite && typ.Affinity != row.AffinityText:
+	case dynamic && typ.Affinity != row.AffinityText:
 		return c.rerun(n, "column %s: LIKE converts values that are not text", t.Left.Text)
-	case sqlite:
+	case dynamic:
 	case citext:
 		return c.rerun(n, "column %s: citext folds case by the database's locale", t.Left.Text)
 	case typ.Collation == row.RTrim || typ.Collation == row.Custom:

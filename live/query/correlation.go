@@ -3,6 +3,7 @@ package query
 import (
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -20,8 +21,15 @@ import (
 func (c *compiler) keepCorrelated() {
 	q := c.q
 	indexesOf := plans.Of(&c.catalog).Indexes
-	if indexesOf == nil || c.nested != nil || q.Definition.Limit == 0 || q.Table.Engine != row.PostgreSQL {
+	if indexesOf == nil || c.nested != nil || q.Definition.Limit == 0 {
 		return
+	}
+	switch q.Table.Engine {
+	case row.PostgreSQL:
+	case row.SQLite: // Its adapter reports no whole indexes.
+		return
+	default:
+		panic(sqldialect.Unknown(q.Table.Engine))
 	}
 	alternatives := q.where.alternatives(false, nil)
 	if len(alternatives) == 0 || !slices.ContainsFunc(indexesOf(q.Table), q.isOrderedBy) {

@@ -157,7 +157,7 @@ func (s *statement) waiverOf(src *source, rule *node) string {
 		for _, at := range s.text.equalTo(p.param, src.table) {
 			column := src.table.Columns[at]
 			// A name without a table may be that of another table's column.
-			fits := src.reads.Has(at) && (s.sqlite() || s.info.Params[i].Kind == column.Type.Kind)
+			fits := src.reads.Has(at) && (!s.q.dialect().TypedParams || s.info.Params[i].Kind == column.Type.Kind)
 			if fits && !slices.Contains(read, src.base+at) {
 				tests = append(tests, sqltext.Quote(column.Name)+" = $"+p.param)
 			}

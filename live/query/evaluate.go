@@ -34,7 +34,7 @@ func (q *Query) SameOrder(a, b row.Row) bool {
 // Evaluable reports whether [Bound.Evaluate] may be used: the database is PostgreSQL, and the
 // predicate is known to depend on the row and the input alone.
 func (q *Query) Evaluable() bool {
-	return q.Table.Engine == row.PostgreSQL && len(q.sources) == 1 && q.Definition.Every == 0 && !q.sortsByTerm(q.order) &&
+	return q.dialect().ArrayParams && len(q.sources) == 1 && q.Definition.Every == 0 && !q.sortsByTerm(q.order) &&
 		q.where.everyLeaf(func(n *node) bool { return n.exact || n.op <= opNotContains })
 }
 

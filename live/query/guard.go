@@ -3,6 +3,7 @@ package query
 import (
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -80,8 +81,15 @@ func (w *writer) guardedBy(guard *node, f func()) {
 // test such as org = ?1 to replace the column in the rest of the conjunction, which makes a guard
 // on it always true. It evaluates such tests from left to right, so guarded parts must come last.
 func (w *writer) operands(n *node) []*node {
-	if !w.guarded || n.op != opAnd || w.q.Table.Engine != row.SQLite {
+	if !w.guarded || n.op != opAnd {
 		return n.kids
+	}
+	switch w.q.Table.Engine {
+	case row.PostgreSQL:
+		return n.kids
+	case row.SQLite:
+	default:
+		panic(sqldialect.Unknown(w.q.Table.Engine))
 	}
 	parts := conjuncts(n)
 	slices.SortStableFunc(parts, func(a, b *node) int { return bit(a.guard != nil) - bit(b.guard != nil) })
@@ -93,11 +101,7 @@ func (w *writer) operands(n *node) []*node {
 type fence struct{}
 
 func (w *writer) fence() {
-	switch {
-	case !w.guarded:
-	case w.q.Table.Engine == row.SQLite:
-		w.text(" LIMIT -1 OFFSET 0")
-	default:
-		w.text(" OFFSET 0")
+	if w.guarded {
+		w.text(w.q.dialect().Fence)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
@@ -148,7 +149,7 @@ func (n *Nested) show(def *Definition, entity Visibility, t *row.Table, columns 
 		switch k := n.Type.Kind; {
 		case k != row.Int && k != row.Float && k != row.Numeric && !n.Type.Numbers():
 			return fmt.Errorf("column %s is %s, which has no sum", aggregated, k)
-		case k == row.Int && n.Type.Bits == 64 && t.Engine == row.PostgreSQL:
+		case k == row.Int && n.Type.Bits == 64 && !sqldialect.Of(t.Engine).DynamicTypes:
 			n.Type = row.Type{Kind: row.Numeric}
 		}
 		n.Type = wide(n.Type)
@@ -250,7 +251,7 @@ func (c *compiler) shadowColumns() error {
 // asStored returns the type with which a parent's value passes through an input unchanged. SQLite
 // stores JSON as text, and compares that text.
 func asStored(t row.Type) row.Type {
-	if t.Engine == row.SQLite && t.Kind == row.JSON {
+	if sqldialect.Of(t.Engine).DynamicTypes && t.Kind == row.JSON {
 		t.Kind = row.Dynamic
 	}
 	return t
@@ -266,7 +267,7 @@ func (c *compiler) parentParam(o syntax.Operand, t row.Type) arg {
 	} else if c.whereReadsParent = true; col < 0 {
 		c.fail(o.Pos, "%s", noColumn(parent, name))
 	}
-	if kind := parent.Columns[col].Type.Kind; t.Kind != row.Null && t.Kind != kind && !c.sqlite() {
+	if kind := parent.Columns[col].Type.Kind; t.Kind != row.Null && t.Kind != kind && !c.q.dialect().DynamicTypes {
 		c.fail(o.Pos, "column %s of the parent is %s, not %s", parent.Columns[col].Name, kind, t.Kind)
 	}
 	if !slices.Contains(c.nested.Parent, col) {

@@ -311,7 +311,7 @@ func (p *param) check(v row.Value) (row.Value, error) {
 
 // declared returns an error if SQLite would store a value in a column that does not promise it.
 func declared(t row.Type, v row.Value) error {
-	if t.Engine != row.SQLite || v.IsNull() {
+	if !isDynamic(t) || v.IsNull() {
 		return nil
 	}
 	kind, ok := v.Kind(), true
@@ -398,7 +398,7 @@ func (c *compiler) declare() error {
 				return fmt.Errorf("parameter %s: type %.32q is not bool, int, number, text, uuid, date, timestamp, timestamptz or bytes", name, spec.Type)
 			}
 			p.typ, p.known = row.Type{Kind: kind}, true
-			if kind, ok := sqliteParamTypes[spec.Type]; ok && c.q.Table.Engine == row.SQLite {
+			if kind, ok := sqliteParamTypes[spec.Type]; ok && c.q.dialect().DynamicTypes {
 				p.typ = row.Type{Kind: kind, Engine: row.SQLite}
 			}
 		}
@@ -439,7 +439,7 @@ func (c *compiler) param(o syntax.Operand, t row.Type, list bool) arg {
 	}
 	if t.Kind != row.Null && !p.known {
 		p.typ, p.known = wide(t), true
-		if t.Engine == row.SQLite && t.Kind == row.JSON {
+		if isDynamic(t) && t.Kind == row.JSON {
 			p.typ.Kind = row.Dynamic
 		}
 	}
@@ -479,7 +479,7 @@ func (in values) resolve(a arg) (row.Value, error) {
 
 func (in values) value(a arg, raw json.RawMessage) (row.Value, error) {
 	v, err := row.ParseJSON(a.typ, raw)
-	if err == nil && a.typ.Engine == row.SQLite {
+	if err == nil && isDynamic(a.typ) {
 		v, err = applyAffinity(v, a.typ)
 	}
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -34,7 +35,7 @@ func junctionEntity(from string) (name string, visible bool) {
 // isOver reports whether t is the entity's table.
 func (v Visibility) isOver(t *row.Table) bool {
 	from := row.ParseName(t.Engine, v.From)
-	return from == t.Name || t.Engine == row.SQLite && strings.EqualFold(from.String(), t.String())
+	return from == t.Name || sqldialect.Of(t.Engine).FoldsNames && strings.EqualFold(from.String(), t.String())
 }
 
 // junctions returns the entities over the junction table of a compiled [Include].Through that show

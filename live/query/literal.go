@@ -33,7 +33,7 @@ func literal(o syntax.Operand, t row.Type) (row.Value, error) {
 	if (o.Kind == syntax.IsString || o.Kind == syntax.IsTyped) && !row.Valid(o.Text) {
 		return row.Value{}, fmt.Errorf("not UTF-8")
 	}
-	if t.Engine == row.SQLite {
+	if isDynamic(t) {
 		return sqliteLiteral(o, t)
 	}
 	mismatch := fmt.Errorf("a column of type %s cannot be compared with this literal", t.Kind)

@@ -39,7 +39,7 @@ func (c tableColumn) ignoresSpelling() bool {
 
 func (c tableColumn) mayHoldText() bool {
 	t := c.column().Type
-	if t.Engine == row.SQLite {
+	if isDynamic(t) {
 		return t.Affinity != row.AffinityInteger
 	}
 	return t.Kind == row.Text
@@ -140,7 +140,7 @@ func (c *compiler) storedColumn(term int) (_ tableColumn, ok bool) {
 // compareAsKey makes an equality exact. On PostgreSQL, memory does not compare such columns.
 func (c *compiler) compareAsKey(n *node) {
 	n.asKey = true
-	if c.sqlite() {
+	if !c.q.dialect().Locales {
 		n.collate = row.C
 	}
 }
@@ -156,15 +156,10 @@ func withoutExactJoins(operands []*node) []*node {
 	return slices.DeleteFunc(slices.Clone(operands), func(n *node) bool { return n.asKey })
 }
 
-// exactColumn writes the left side of an exact comparison. PostgreSQL's cast removes the padding
-// of a char(n), and its default collation is always deterministic.
+// exactColumn writes the left side of an exact comparison.
 func (w *writer) exactColumn(term int) {
 	w.column(term)
-	if w.q.Table.Engine == row.SQLite {
-		w.text(" COLLATE BINARY")
-	} else {
-		w.text(`::text COLLATE "default"`)
-	}
+	w.text(w.q.dialect().AsKey)
 }
 
 // inExactly writes an IN whose link is exact.

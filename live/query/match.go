@@ -151,7 +151,7 @@ func (in values) bind(n *node) (b *bound, err error) {
 	if !n.leaf() {
 		return b, nil
 	}
-	b.boolean = !n.sqlite
+	b.boolean = !n.dynamic
 	switch n.op {
 	case opExists, opNotExists:
 		b.sub, err = in.bindSubquery(n.sub)
@@ -192,7 +192,7 @@ func (in values) bind(n *node) (b *bound, err error) {
 		}
 	case opLike, opNotLike:
 		if null {
-			if !n.sqlite {
+			if !n.dynamic {
 				b.op, b.known = opConst, Unknown
 			}
 			break
@@ -200,7 +200,7 @@ func (in values) bind(n *node) (b *bound, err error) {
 		if b.like, err = like.Compile(b.value.Text(), n.escape, n.fold); err != nil {
 			return nil, fmt.Errorf("%w: parameter %s: %w", ErrInput, n.arg.param, err)
 		}
-		b.like.Cut = n.sqlite
+		b.like.Cut = n.dynamic
 		b.byLocale = n.byLocale && n.arg.substring && isASCII(b.value.Text())
 	}
 	return b, nil

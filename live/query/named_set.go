@@ -52,7 +52,7 @@ func (c *compiler) testSet(t syntax.Test, not bool, list *denyList) *node {
 	value := "v"
 	if t.Left.Kind == syntax.IsColumn {
 		value, typ = comparedAs(c.typ(t.Left.Term), typ)
-	} else if c.sqlite() {
+	} else if c.q.dialect().DynamicTypes {
 		value, typ = comparedAs(typ, typ)
 	}
 	from.sql = slices.Concat([]any{"WITH _set(v) AS ("}, from.sql, []any{") SELECT DISTINCT " + value + ` AS "value" FROM _set`})
@@ -102,7 +102,7 @@ func comparedAs(column, value row.Type) (sql string, typ row.Type) {
 		return "CASE WHEN CAST(v AS NUMERIC) = v THEN CAST(v AS NUMERIC) ELSE v END" + collate, column
 	case column.Affinity == row.AffinityText:
 		return "CAST(v AS TEXT)" + collate, column
-	case column.Engine == row.SQLite:
+	case isDynamic(column):
 		return "+v" + collate, column
 	case column.Kind == row.Text && value.Kind == row.Text:
 		return "v::" + castName(column) + ` COLLATE "default"`, column

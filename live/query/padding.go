@@ -32,7 +32,7 @@ func (c *compiler) notePaddedReference(n *Nested, related, parent tableColumn) {
 	}
 }
 
-func isPadded(t row.Type) bool { return t.Engine == row.PostgreSQL && t.Name == "character" }
+func isPadded(t row.Type) bool { return !isDynamic(t) && t.Name == "character" }
 
 // notePaddedLink takes a column of the parent, and the type of the one that the join equates it to.
 func (c *compiler) notePaddedLink(column int, related row.Type) {

@@ -98,7 +98,7 @@ func (q *Query) selection(s *source, tests []*node) *Query {
 
 // equality returns the test that two terms of one type are equal.
 func equality(left, right int, t row.Type) *node {
-	return &node{op: opEq, col: left, col2: right, exact: true, collate: t.Collation, sqlite: t.Engine == row.SQLite}
+	return &node{op: opEq, col: left, col2: right, exact: true, collate: t.Collation, dynamic: isDynamic(t)}
 }
 
 // equalsParent returns the test that a term equals a column of an include's parent.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/internal/exactkey"
@@ -69,10 +70,14 @@ func searchQuery(a arg, text string) row.Value {
 		if a.parted {
 			word = joinerPattern.ReplaceAllString(word, " ")
 		}
-		words[i] = "'" + lexemeEscaper.Replace(word) + "':*"
-		if a.typ.Engine == row.SQLite {
+		switch a.typ.Engine {
+		case row.PostgreSQL:
+			words[i] = "'" + lexemeEscaper.Replace(word) + "':*"
+		case row.SQLite:
 			words[i] = `"` + strings.ReplaceAll(word, `"`, `""`) + `"*`
 			separator = " "
+		default:
+			panic(sqldialect.Unknown(a.typ.Engine))
 		}
 	}
 	return row.TextValue(strings.Join(words, separator))
@@ -114,11 +119,15 @@ func (c *compiler) search(o syntax.Operand, not bool) *node {
 	}
 	text := c.param(args[len(args)-1], c.kind(row.Text), false)
 	text.words = true
-	compile := c.searchPostgres
-	if c.sqlite() {
-		compile = c.searchFTS5
+	var matches, relevance []any
+	switch c.q.Table.Engine {
+	case row.PostgreSQL:
+		matches, relevance = c.searchPostgres(name, columns, text, o.Pos)
+	case row.SQLite:
+		matches, relevance = c.searchFTS5(name, columns, text, o.Pos)
+	default:
+		c.unknownEngine()
 	}
-	matches, relevance := compile(name, columns, text, o.Pos)
 	if c.q.search == nil && !not && c.depth == 0 && c.part == "where" {
 		c.q.search = &search{param: text.param, relevance: relevance}
 	}

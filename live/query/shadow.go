@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
@@ -169,7 +170,7 @@ func columnsRead(t *row.Table, rel sqlinfo.Relation) (columns []int) {
 
 func namesTable(text string, t *row.Table) bool {
 	name := row.ParseName(t.Engine, text)
-	return name == t.Name || t.Engine == row.SQLite && strings.EqualFold(name.Table, t.Table)
+	return name == t.Name || sqldialect.Of(t.Engine).FoldsNames && strings.EqualFold(name.Table, t.Table)
 }
 
 // chooseShadow decides whether an entity or the policies of a table have to shadow it.
@@ -307,10 +308,8 @@ func (s *statement) shadow(r *tableRead) (filter, shadow, stub []any) {
 	s.watchTable(src, r.watch, visible)
 	var names, constants []string
 	for _, i := range columns {
-		c, constant := r.table.Columns[i], "NULL"
-		if !s.sqlite() {
-			constant += "::" + cellCast(c.Type)
-		}
+		c := r.table.Columns[i]
+		constant := "NULL" + s.q.dialect().Cast(cellCast(c.Type))
 		names, constants = append(names, src.alias()+"."+sqltext.Quote(c.Name)), append(constants, constant+" AS "+sqltext.Quote(c.Name))
 	}
 	head := sqltext.Quote(r.table.Table) + " AS NOT MATERIALIZED (SELECT "

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
@@ -61,7 +62,7 @@ type Many struct {
 // database uses an index for such a LIKE only if it knows the pattern when it plans the statement.
 func (b *Bound) Many(limit int) (m Many, ok bool) {
 	q := b.Query
-	if q.Table.Engine != row.PostgreSQL || q.sortsByTerm(q.order) {
+	if !q.dialect().ArrayParams || q.sortsByTerm(q.order) {
 		return m, false
 	}
 	w := newWriter(b)
@@ -221,12 +222,8 @@ func (w *writer) column(i int) {
 // key writes a column of the order, with its collation.
 func (w *writer) key(k row.OrderKey) {
 	w.column(k.Column)
-	switch {
-	case !k.Bytes:
-	case w.q.Table.Engine == row.SQLite:
-		w.text(" COLLATE BINARY")
-	default:
-		w.text(` COLLATE "C"`)
+	if k.Bytes {
+		w.text(w.q.dialect().InBytes)
 	}
 }
 
@@ -239,12 +236,12 @@ func (w *writer) arg(a arg) {
 // value writes a parameter of the statement, with a cast for the comparison with a column of the
 // type.
 func (w *writer) value(v row.Value, t row.Type, input bool) {
-	if w.q.Table.Engine == row.SQLite {
-		w.args = append(w.args, sqliteArg(v))
-		w.text("?", strconv.Itoa(len(w.args)))
+	if d := w.q.dialect(); !d.TypedParams {
+		w.args = append(w.args, nativeArg(v))
+		w.text(d.ParamMark, strconv.Itoa(len(w.args)))
 		return
 	}
-	a := Arg(row.PostgreSQL, v)
+	a := Arg(w.q.Table.Engine, v)
 	if t.Kind == row.Int && v.Kind() == row.Numeric {
 		t = row.Type{Kind: row.Numeric}
 	}
@@ -258,7 +255,7 @@ func (w *writer) cast(a any, name string, input bool) {
 		return
 	}
 	w.args = append(w.args, a)
-	w.text("$", strconv.Itoa(len(w.args)))
+	w.text(w.q.dialect().ParamMark, strconv.Itoa(len(w.args)))
 	if name != "" {
 		w.text("::", name)
 	}
@@ -267,15 +264,15 @@ func (w *writer) cast(a any, name string, input bool) {
 // Arg returns a value as the argument of a statement.
 func Arg(e row.Engine, v row.Value) any {
 	switch {
-	case e == row.SQLite:
-		return sqliteArg(v)
+	case !sqldialect.Of(e).TypedParams:
+		return nativeArg(v)
 	case v.IsNull():
 		return nil
 	}
 	return string(row.AppendText(nil, v))
 }
 
-func sqliteArg(v row.Value) any {
+func nativeArg(v row.Value) any {
 	switch v.Kind() {
 	case row.Null:
 		return nil
@@ -447,7 +444,7 @@ func (w *writer) member(n *node) {
 	}
 	w.key(row.OrderKey{Column: n.col, Bytes: n.bytes})
 	if collation {
-		w.text(" COLLATE BINARY")
+		w.text(w.q.dialect().InBytes)
 	}
 }
 
@@ -484,7 +481,7 @@ func (w *writer) inList(n *node) {
 	given := true
 	if n.optional {
 		values = w.watched(n).list
-		if w.q.Table.Engine == row.PostgreSQL {
+		if w.q.dialect().ArrayParams {
 			w.text(" = ANY(")
 			w.cast(ArrayText(values), castName(n.arg.typ)+"[]", true)
 			w.text(")")
@@ -492,7 +489,7 @@ func (w *writer) inList(n *node) {
 		}
 	} else if n.byList {
 		values, given, _ = w.in.list(n.arg)
-		if w.q.Table.Engine == row.PostgreSQL {
+		if w.q.dialect().ArrayParams {
 			w.text(map[bool]string{false: " = ANY(", true: " <> ALL("}[not])
 			w.array(n.arg)
 			w.text(")")
@@ -542,7 +539,8 @@ func (w *writer) like(n *node) {
 	if n.op == opNotLike {
 		w.text(" NOT")
 	}
-	if n.fold && !n.sqlite {
+	folds := w.q.dialect().LikeFoldsCase
+	if n.fold && !folds {
 		w.text(" ILIKE ")
 	} else {
 		w.text(" LIKE ")
@@ -553,7 +551,7 @@ func (w *writer) like(n *node) {
 	} else {
 		w.arg(n.arg)
 	}
-	if n.sqlite && n.escape == "" || !n.sqlite && n.escape == `\` {
+	if folds && n.escape == "" || !folds && n.escape == `\` {
 		return
 	}
 	w.text(" ESCAPE ", sqltext.Literal(n.escape))

@@ -89,7 +89,7 @@ func (s *statement) fragmentsOf(text sqlText) (sql []any) {
 		switch p := s.paramOf(t.Token); {
 		case !text.at(i - 1).Is("in"):
 			sql = append(sql, " ", p)
-		case s.sqlite():
+		case !s.q.dialect().ArrayParams:
 			p.list, sql = true, append(sql, " (SELECT +value FROM json_each(", p, "))")
 		case text.at(i - 2).Is("not"):
 			p.list, sql = true, append(sql[:len(sql)-2], " <> ALL(", p, ")")
@@ -109,7 +109,7 @@ func (s *statement) paramOf(t syntax.Token) *sqlParam {
 	}
 	spec := s.q.Definition.Input[t.Text]
 	p := &sqlParam{arg: arg{param: t.Text}, pos: t.Pos, list: spec.List}
-	if spec.Type != "" && !s.sqlite() {
+	if spec.Type != "" && s.q.dialect().TypedParams {
 		p.cast = castName(row.Type{Kind: paramTypes[spec.Type]}) + strings.Repeat("[]", bit(spec.List))
 	}
 	s.params = append(s.params, p)
@@ -170,14 +170,14 @@ func (s *statement) checkFunctions() error {
 func (s *statement) bindParams() {
 	for i, p := range s.params {
 		p.typ = s.kind(row.Dynamic)
-		if !s.sqlite() {
+		if s.q.dialect().TypedParams {
 			p.typ = s.info.Params[i]
 			if p.cast, p.list = cmp.Or(p.cast, cellCast(p.typ)), p.typ.Elem != nil; p.list {
 				p.typ = *p.typ.Elem
 			}
 		}
 		for _, known := range s.q.params {
-			if known.name == p.param && known.typ.Engine == row.SQLite {
+			if known.name == p.param && isDynamic(known.typ) {
 				p.typ = known.typ
 			}
 		}
@@ -199,7 +199,7 @@ var sqliteResults = map[string]string{
 func (s *statement) typed(columns []row.Column) []row.Column {
 	columns = slices.Clone(columns)
 	for i, c := range columns {
-		if !s.sqlite() {
+		if !s.q.dialect().DynamicTypes {
 			break
 		}
 		declared := ""

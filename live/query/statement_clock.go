@@ -29,7 +29,7 @@ var relativeTime = regexp.MustCompile(`(?i)\b(now|today|tomorrow|yesterday)\b`)
 // analysis cannot show it, because it is a constant by then. So the database is asked twice more:
 // a literal is a time if a date may take the word's place, and another word may not.
 func (s *statement) clockLiteral() string {
-	if s.sqlite() {
+	if s.q.dialect().DynamicTypes {
 		return ""
 	}
 	for i, t := range s.text {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/row"
@@ -46,7 +47,7 @@ func lexStatement(s string, engine row.Engine) (out sqlText, err error) {
 	}
 	end, depth := 0, 0
 	for _, t := range tokens {
-		if engine == row.SQLite && slices.ContainsFunc([]string{"?", ":", "@", "#"}, t.Is) {
+		if slices.ContainsFunc(sqldialect.Of(engine).OwnParams, t.Is) {
 			fail(t.Pos, "a parameter is $name or $actor.name, and a cast is CAST(value AS type)")
 		}
 		token, err := syntax.TokenOf(t)

@@ -292,8 +292,8 @@ func (w *writer) subquery(sub *subquery) {
 		w.orderKeys(sub.first, sub.sources[0].base)
 		w.text(" LIMIT 1")
 	}
-	if w.lock && sub.sources[0].derived == nil && sub.aggregate == "" && w.q.Table.Engine == row.PostgreSQL {
-		w.text(" FOR SHARE")
+	if w.lock && sub.sources[0].derived == nil && sub.aggregate == "" {
+		w.text(w.q.dialect().ForShare)
 	}
 	w.text(")")
 	w.nested--

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
@@ -157,7 +158,7 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 	keyed := true
 	for _, k := range s.table.Key {
 		inner.Reads = inner.Reads.With(k)
-		inner.order = append(inner.order, row.OrderKey{Column: k, Bytes: exactkey.Of(s.table).Has(k), NullsFirst: s.table.Engine == row.SQLite})
+		inner.order = append(inner.order, row.OrderKey{Column: k, Bytes: exactkey.Of(s.table).Has(k), NullsFirst: sqldialect.Of(s.table.Engine).NullsFirst})
 		keyed = keyed && pinned(where, k, true)
 	}
 	if q.testsRelated { // For the order, PostgreSQL would scan an index and test each row against a long list.
@@ -305,6 +306,6 @@ func (q *Query) inSet(w *Watch, col, other int) *node {
 	}
 	return &node{
 		op: opIn, col: col, col2: -1, byList: true, optional: true, exact: true, arg: arg{param: p.name, typ: wide(t.Type)},
-		collate: t.Type.Collation, sqlite: t.Type.Engine == row.SQLite,
+		collate: t.Type.Collation, dynamic: isDynamic(t.Type),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/feed"
@@ -30,7 +31,7 @@ func atTime(b *query.Bound, at time.Time) *query.Bound {
 
 // transactionTime reads the database's clock.
 func transactionTime(ctx context.Context, tx Tx, engine row.Engine) (time.Time, error) {
-	if engine == row.SQLite {
+	if sqldialect.Of(engine).Embedded {
 		return time.Now(), nil
 	}
 	const sql = "SELECT (extract(epoch FROM pg_catalog.now()) * 1000000)::bigint"

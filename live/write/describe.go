@@ -189,7 +189,7 @@ func defaultOf(c row.Column) (v any, known bool) {
 	case "":
 		return nil, true
 	case "current_timestamp", "now()", "datetime('now')":
-		if c.Type.Engine == row.SQLite {
+		if isDynamic(c.Type) {
 			return timeformat.SQL, true
 		}
 		// Other columns have it as text, in a form of the database's own.
@@ -206,7 +206,7 @@ func defaultOf(c row.Column) (v any, known bool) {
 	}
 	text := strings.ReplaceAll(m[1], "''", "'") + m[2]
 	value, err := row.ParseText(c.Type, text)
-	if c.Type.Engine == row.SQLite {
+	if isDynamic(c.Type) {
 		raw, _ := json.Marshal(text)
 		if m[2] != "" {
 			raw = []byte(strings.ToLower(text))

@@ -102,7 +102,7 @@ func (r *run) requireVisible(ctx context.Context, amounts []set, known row.Row, 
 	if err != nil {
 		return nil, err
 	}
-	if r.table.Engine == row.PostgreSQL {
+	if r.selectsVerdict() {
 		selection.Table = &r.withVerdict
 	}
 	results, err := r.exec(ctx, sqltx.Statement{Select: selection})

@@ -36,7 +36,7 @@ func (p *plan) assigned(s *builder, column int, v row.Value) string {
 }
 
 func isNumber(t row.Type) bool {
-	if t.Engine == row.SQLite {
+	if isDynamic(t) {
 		return t.Affinity.Number() && (t.Kind == row.Dynamic || isNumberKind(t.Kind))
 	}
 	return isNumberKind(t.Kind)
@@ -90,7 +90,7 @@ func checkAmount(t row.Type, v row.Value) error {
 // checkSums rejects an increment that SQLite would get wrong. It turns an integer that overflows
 // into a float, and takes a text for 0. PostgreSQL raises an error by itself.
 func (r *run) checkSums(ctx context.Context, old row.Row, columns []int, values []row.Value) error {
-	if r.table.Engine != row.SQLite {
+	if !r.dialect().DynamicTypes {
 		return nil
 	}
 	for i, c := range columns {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -23,14 +22,10 @@ func (w *Write) shortUUIDWarnings(ctx context.Context, p *plan) (warnings []stri
 	generated := slices.DeleteFunc(slices.Clone(p.sets), func(s set) bool {
 		return !isNew(s.param) || p.table.Columns[s.column].Type.Kind == row.UUID
 	})
-	if len(generated) == 0 || p.table.Engine != row.PostgreSQL {
+	if len(generated) == 0 || p.dialect().DynamicTypes {
 		return nil, nil
 	}
-	var o *origins
-	err = w.db.Read(ctx, func(s feed.Snapshot) (err error) {
-		o, err = w.readOrigins(ctx, s, p)
-		return err
-	})
+	o, err := w.currentOrigins(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -54,10 +49,7 @@ func (w *Write) lateCheckWarnings(ctx context.Context, p *plan) (warnings []stri
 		return nil, nil
 	}
 	c := proposal{plan: p, given: map[int]row.Value{}}
-	err = w.db.Read(ctx, func(s feed.Snapshot) (err error) {
-		c.origins, err = w.readOrigins(ctx, s, p)
-		return err
-	})
+	c.origins, err = w.currentOrigins(ctx, p)
 	if err != nil {
 		return nil, err
 	}

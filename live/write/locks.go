@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/row"
@@ -31,7 +32,7 @@ func (q *sequence) verify(ctx context.Context, s *step) error {
 // lockItems locks the visible rows that the items of a list name. It leaves it to each write to
 // report an invalid key or a missing privilege.
 func (q *sequence) lockItems(ctx context.Context, s *step, items []item) error {
-	if len(items) < 2 || q.w.db.Engine() != row.PostgreSQL {
+	if len(items) < 2 || q.w.dialect().OneWriter {
 		return nil
 	}
 	if err := q.verify(ctx, s); err != nil || s.change == nil {
@@ -93,7 +94,7 @@ func (p *plan) selectAmong(keys []row.Row) *builder {
 }
 
 func (b *builder) lockInOrder() sqltx.Statement {
-	b.text(" ORDER BY ", columnList(b.t, b.t.Key), " FOR NO KEY UPDATE")
+	b.text(" ORDER BY ", columnList(b.t, b.t.Key), sqldialect.Of(b.t.Engine).ForUpdate)
 	return sqltx.Statement{Select: b.query(), Exec: true, Unprepared: true}
 }
 

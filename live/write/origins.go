@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/live/feed"
 )
 
 // origins says where the values of a stored row come from, apart from the statement that writes it.
@@ -37,6 +38,15 @@ func (w *Write) readOrigins(ctx context.Context, db sqldialect.Selector, p *plan
 			o.triggers = append(o.triggers, t)
 		}
 	}
+	return o, err
+}
+
+// currentOrigins reads the origins outside a transaction.
+func (w *Write) currentOrigins(ctx context.Context, p *plan) (o *origins, err error) {
+	err = w.db.Read(ctx, func(s feed.Snapshot) (err error) {
+		o, err = w.readOrigins(ctx, s, p)
+		return err
+	})
 	return o, err
 }
 

@@ -47,7 +47,7 @@ func (w *Write) usePartialKey(ctx context.Context, p *plan, indexes []sqlinfo.In
 	}
 	p.predicate = predicate.SQL
 	if predicate.MayLock {
-		p.lockClause = " FOR NO KEY UPDATE"
+		p.lockClause = p.dialect().ForUpdate
 	}
 	return nil
 }

@@ -410,9 +410,7 @@ func first(rows []row.Row) row.Row {
 // the end of the transaction.
 func (r *run) lockStatement(key json.RawMessage) (sqltx.Statement, error) {
 	lock, err := r.lookup(r.seen, key)
-	if r.table.Engine == row.PostgreSQL { // SQLite has one writer
-		lock.SQL += " FOR NO KEY UPDATE" // does not wait for inserts of rows that refer to this one
-	}
+	lock.SQL += r.dialect().ForUpdate
 	return lock, err
 }
 

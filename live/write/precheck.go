@@ -115,14 +115,18 @@ func (c *precheck) knownKey() []int {
 // usesSavepoint reports whether the transaction must survive an error of the check. A trigger may
 // replace a value that the rule cannot evaluate.
 func (c *precheck) usesSavepoint() bool {
-	return c.table.Engine == row.PostgreSQL && !(c.ruleCertain && c.policyCertain)
+	return c.selectsVerdict() && !(c.ruleCertain && c.policyCertain)
 }
 
-// selectProposed selects the proposed row. On PostgreSQL it also selects the verdict of the rules.
+// selectsVerdict reports whether the statement that selects a proposed row can also judge it. With
+// dynamic types its values lack the affinities of their columns.
+func (p *plan) selectsVerdict() bool { return !p.dialect().DynamicTypes }
+
+// selectProposed selects the proposed row, and if possible the verdict of the rules.
 func (r *run) selectProposed(c *precheck) (feed.Select, error) {
 	s := &builder{t: r.table}
 	c.relation(s)
-	if r.table.Engine == row.SQLite {
+	if !r.selectsVerdict() {
 		return feed.Select{Table: r.table, SQL: "SELECT " + c.selectList() + " FROM " + s.String(), Args: s.args}, nil
 	}
 	b, err := r.bind(r.proposed, nil)
@@ -140,7 +144,7 @@ func (r *run) verdict(ctx context.Context, c *precheck, results []sqltx.Result) 
 	if record == nil {
 		return nil, false, nil
 	}
-	if r.table.Engine == row.PostgreSQL {
+	if r.selectsVerdict() {
 		last := len(r.table.Columns)
 		return record[:last], record[last].Bool(), nil
 	}

@@ -136,7 +136,7 @@ func (p *proposal) relation(s *builder) {
 // stored converts an expression as storing it in a column does. An empty one stands for NULL.
 func (p *proposal) stored(s *builder, column int, sql string) string {
 	c := p.table.Columns[column]
-	if p.table.Engine == row.SQLite {
+	if p.dialect().DynamicTypes {
 		return withAffinity(sql, c.Type.Affinity)
 	}
 	// This NULL has the column's type and collation, and passes a domain's NOT NULL.

@@ -14,7 +14,7 @@ import (
 // withReferences adds the columns to a foreign key error of SQLite, which names none: it looks for
 // the parent rows of the values that were written over old.
 func (r *run) withReferences(ctx context.Context, err error, old row.Row, columns []int, values []row.Value) error {
-	if r.table.Engine != row.SQLite || !strings.Contains(err.Error(), "FOREIGN KEY constraint failed") {
+	if bare := r.dialect().BareViolation; bare == "" || !strings.Contains(err.Error(), bare) {
 		return err
 	}
 	record := make(row.Row, len(r.table.Columns))

@@ -28,7 +28,7 @@ type actorRole struct {
 
 // secured reports whether the write's entity has row-level security.
 func (w *Write) secured() bool {
-	return w.entity.RowSecurity || w.entity.ImportedPolicies != "" && w.db.Engine() == row.PostgreSQL
+	return w.entity.RowSecurity || w.entity.ImportedPolicies != "" && w.dialect().RowSecurity
 }
 
 // watcher returns the engine's plans of row-level security, or nil if the catalog is no engine's.

@@ -204,7 +204,7 @@ func (r *run) updateAsRole(ctx context.Context, c change) error {
 	// Either the policies for UPDATE hide the row, as they then do from a lock, or a trigger has
 	// skipped the update, perhaps because it would change nothing.
 	lock := r.selectAsRole(c.keyed)
-	lock.SQL += " FOR NO KEY UPDATE"
+	lock.SQL += r.dialect().ForUpdate
 	results, err = r.execAsRole(ctx, nil, []sqltx.Statement{lock}, nil)
 	switch {
 	case err != nil:

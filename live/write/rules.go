@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -177,8 +178,12 @@ func (r *run) writeChecked(ctx context.Context, s *builder) (row.Row, error) {
 		return nil, err
 	}
 	write := r.checkInReturning
-	if r.table.Engine == row.SQLite {
+	switch r.table.Engine {
+	case row.PostgreSQL:
+	case row.SQLite:
 		write = r.checkAfterRollback
+	default:
+		return nil, sqldialect.Unknown(r.table.Engine)
 	}
 	written, ok, err := write(ctx, s, b)
 	if err == nil && written != nil && !ok {

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -22,7 +23,11 @@ func (w *Write) schemaVersion(ctx context.Context, maxAge *timing.Deadline) stri
 	return plans.Of(&catalog).Schema.Version(ctx, w.db, maxAge.Duration())
 }
 
+func (w *Write) dialect() *sqldialect.Dialect { return sqldialect.Of(w.db.Engine()) }
+
 func (p *plan) dialect() *sqldialect.Dialect { return sqldialect.Of(p.table.Engine) }
+
+func isDynamic(t row.Type) bool { return sqldialect.Of(t.Engine).DynamicTypes }
 
 // schemaQuery returns the query for a fingerprint of the table's definition and triggers.
 func (p *plan) schemaQuery() feed.Select {

@@ -16,7 +16,7 @@ const lockClass = "1415017332"
 // A write locks its own table and those that such rules read, in the order of their names, until it
 // commits. Each statement returns the isolation level. SQLite has one writer anyway.
 func (w *Write) serialLocks(p *plan) (locks []sqltx.Statement) {
-	if !w.entity.Strict || p.table.Engine != row.PostgreSQL {
+	if !w.entity.Strict || p.dialect().OneWriter {
 		return nil
 	}
 	var tables []*row.Table

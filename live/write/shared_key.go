@@ -49,7 +49,7 @@ func keyCondition(t *row.Table, key []int) string {
 // The statement would change both, and the rules might judge the wrong one.
 func (r *run) requireOwnKey(ctx context.Context, record row.Row) error {
 	ignoresDifferences := func(i int) bool { return r.table.Columns[i].Type.Collation != row.C }
-	if r.table.Engine != row.SQLite || !r.hasUniqueKey() || !slices.ContainsFunc(r.key, ignoresDifferences) {
+	if r.dialect().Locales || !r.hasUniqueKey() || !slices.ContainsFunc(r.key, ignoresDifferences) {
 		return nil
 	}
 	b := &builder{t: r.table}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -53,8 +54,7 @@ func parse(text string, engine row.Engine) (statement, error) {
 			out.WriteString(text[copied:t.Pos])
 			out.WriteString(s.bind(t.Text, engine))
 			copied = t.End()
-		case engine == row.SQLite && (t.Is("?") || t.Is(":") || t.Is("@")):
-			// SQLite's own parameters would take the values of others.
+		case slices.ContainsFunc(sqldialect.Of(engine).OwnParams, t.Is) && !t.Is("#"): // Released mutations may have a #.
 			return s, fmt.Errorf("%.32q is not a parameter: want $name or $actor.name", text[t.Pos:])
 		case t.Is("returning"):
 			s.returning = true
@@ -70,9 +70,9 @@ func (s *statement) bind(name string, engine row.Engine) string {
 	if !slices.Contains(s.params, name) {
 		s.params = append(s.params, name)
 	}
-	sql := placeholder(engine, slices.Index(s.params, name)+1)
-	if name == now && engine == row.PostgreSQL { // also for a column without a zone
-		sql += "::timestamptz"
+	sql := sqldialect.Of(engine).Placeholder(slices.Index(s.params, name) + 1)
+	if name == now { // also for a column without a zone
+		sql += sqldialect.Of(engine).Cast("timestamptz")
 	}
 	return sql
 }
@@ -118,7 +118,7 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 		if err != nil && s.keysMayCause(err) && !isTemporary(ctx, tx, err) {
 			return nil, audienceOf(ctx).dropKeys()
 		}
-		if w.db.Engine() == row.SQLite { // PostgreSQL has just accepted the statement itself
+		if !w.dialect().TypedParams { // PostgreSQL has just accepted the statement itself
 			err = outdated(err)
 		}
 		if err != nil {
@@ -151,7 +151,7 @@ func (in *input) args(names []string, types []row.Type, engine row.Engine) ([]an
 
 // signature describes statement n, as far as the database can and running it requires.
 func (w *Write) signature(ctx context.Context, tx Tx, n int, run *statement) (s sqltx.Signature, err error) {
-	if tx, ok := tx.(sqltx.Querier); ok && (run.returning || w.db.Engine() != row.SQLite) {
+	if tx, ok := tx.(sqltx.Querier); ok && (run.returning || w.dialect().TypedParams) {
 		w.typed.Store(true)
 		return tx.Signature(ctx, run.sql)
 	}
@@ -206,7 +206,7 @@ func argOf(raw json.RawMessage, engine row.Engine, t row.Type) (any, error) {
 		return nil, nil
 	case kind == row.TimestampTZ && at.UnmarshalJSON(raw) == nil: // the column may store UTC without a zone
 		return at.UTC().Format(time.RFC3339Nano), nil
-	case engine == row.SQLite && isTagged(raw, "$bytes"):
+	case sqldialect.Of(engine).DynamicTypes && isTagged(raw, "$bytes"):
 		v, err := row.ParseJSON(row.Type{Kind: row.Bytes, Engine: engine}, raw)
 		return query.Arg(engine, v), err
 	case kind == row.JSON:
@@ -245,7 +245,7 @@ func argOf(raw json.RawMessage, engine row.Engine, t row.Type) (any, error) {
 	case '{', '[':
 		return string(raw), nil
 	}
-	if engine == row.PostgreSQL {
+	if sqldialect.Of(engine).TypedParams {
 		return string(raw), nil
 	}
 	v, err := row.ParseJSON(row.Type{Kind: row.Int, Engine: row.SQLite}, raw) // whole numbers are exact

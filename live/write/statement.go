@@ -1,9 +1,9 @@
 package write
 
 import (
-	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
@@ -108,18 +108,11 @@ func (b *builder) arg(v row.Value) { b.text(b.bind(v)) }
 // bind adds an argument, and returns its placeholder.
 func (b *builder) bind(v row.Value) string {
 	b.args = append(b.args, query.Arg(b.t.Engine, v))
-	sql := placeholder(b.t.Engine, len(b.args))
+	sql := sqldialect.Of(b.t.Engine).Placeholder(len(b.args))
 	if v.Kind() == row.TimestampTZ { // also for a column without a zone
 		sql += "::timestamptz"
 	}
 	return sql
-}
-
-func placeholder(e row.Engine, n int) string {
-	if e == row.SQLite {
-		return "?" + strconv.Itoa(n)
-	}
-	return "$" + strconv.Itoa(n)
 }
 
 // where names the record by its key.

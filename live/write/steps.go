@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 )
@@ -125,6 +126,9 @@ func NewSteps(name string, def Definition, entity func(name string) (live.Entity
 		return New(name, def, own, db)
 	}
 	if err := def.Check(); err != nil {
+		return nil, fmt.Errorf("mutation %q: %w", name, err)
+	}
+	if err := sqldialect.Check(db.Engine()); err != nil {
 		return nil, fmt.Errorf("mutation %q: %w", name, err)
 	}
 	w := newWrite(name, def, live.Entity{}, db)

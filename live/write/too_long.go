@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/live/feed"
 )
 
 // For a text that is too long, PostgreSQL names the type but not the column. That is found among
@@ -44,17 +43,11 @@ func (w *Write) tooLongColumns(err error) (columns []string) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), maxTypeLookup)
 	defer cancel()
-	var candidates []set
-	readErr := w.db.Read(ctx, func(s feed.Snapshot) error {
-		o, err := w.readOrigins(ctx, s, p)
-		if err == nil {
-			candidates = slices.DeleteFunc(slices.Clone(p.sets), func(s set) bool { return o.columns[s.column].Cast != limited[0] })
-		}
-		return err
-	})
+	o, readErr := w.currentOrigins(ctx, p)
 	if readErr != nil {
 		return nil
 	}
+	candidates := slices.DeleteFunc(slices.Clone(p.sets), func(s set) bool { return o.columns[s.column].Cast != limited[0] })
 	var given map[string]json.RawMessage
 	if known, ok := errors.AsType[*tooLongError](err); ok {
 		given = known.given

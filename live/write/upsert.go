@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -145,7 +144,7 @@ func (u upsertion) stepwise(ctx context.Context, tx Tx) (mutation.Record, error)
 		return mutation.Record{}, err
 	case exists:
 		return u.updateExisting(ctx, tx)
-	case u.w.db.Engine() == row.SQLite: // It has one writer.
+	case u.w.dialect().OneWriter:
 		return u.insert(ctx, tx)
 	}
 	if _, err := tx.Run(ctx, "SAVEPOINT upserting", nil); err != nil {

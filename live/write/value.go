@@ -12,7 +12,7 @@ import (
 
 // valueOf reads a value for a column.
 func valueOf(t row.Type, raw json.RawMessage) (row.Value, error) {
-	if t.Engine == row.SQLite && t.Kind == row.JSON && len(raw) > 0 && strings.IndexByte(`"tf{`, raw[0]) >= 0 &&
+	if isDynamic(t) && t.Kind == row.JSON && len(raw) > 0 && strings.IndexByte(`"tf{`, raw[0]) >= 0 &&
 		!isTagged(raw, "$bytes", "$int", "$text") {
 		return row.TextValue(string(raw)), nil // SQLite keeps JSON as text, also that of a text
 	}

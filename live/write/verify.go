@@ -75,7 +75,7 @@ func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 	out := append(w.lintValues(p), short...)
 	late, err := w.lateCheckWarnings(ctx, p)
 	out = append(out, late...)
-	if err != nil || p.table.Engine != row.SQLite {
+	if err != nil || !p.dialect().DynamicTypes {
 		return out, err
 	}
 	for _, s := range p.sets {

@@ -112,7 +112,7 @@ func (q *sequence) match(ctx context.Context, s *step) (items []item, err error)
 		return nil, err
 	}
 	found, err := q.selectMatches(ctx, d, b)
-	if err == nil && len(found) > 0 && d.table.Engine == row.PostgreSQL {
+	if err == nil && len(found) > 0 && !q.w.dialect().OneWriter {
 		found, err = q.lockMatches(ctx, s, d, b, found)
 	}
 	for _, keyed := range found {

@@ -72,6 +72,7 @@ import (
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -143,7 +144,9 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 		return refuse("%v", err)
 	case def.Steps != nil:
 		return refuse("steps name several entities, so they need NewSteps")
-	case def.RowSecurity && db.Engine() != row.PostgreSQL:
+	case sqldialect.Check(db.Engine()) != nil:
+		return refuse("%v", sqldialect.Unknown(db.Engine()))
+	case def.RowSecurity && !sqldialect.Of(db.Engine()).RowSecurity:
 		return refuse("row security needs a PostgreSQL database")
 	}
 	w := newWrite(name, def, entity, db)
@@ -232,7 +235,7 @@ func (w *Write) Prepare(ctx context.Context) error {
 func (w *Write) check(ctx context.Context) error {
 	db, ok := w.db.(checker)
 	again := w.kinds.Load() != nil
-	if !ok || again && (w.typed.Load() || w.db.Engine() == row.SQLite) {
+	if !ok || again && (w.typed.Load() || !w.dialect().TypedParams) {
 		return nil
 	}
 	kinds := make([][]row.Kind, len(w.sql))

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
@@ -59,7 +60,7 @@ func sorts(l sqlinfo.Lookup, index []row.OrderKey) bool {
 		return false
 	}
 	have, want := index[i], l.Order[0]
-	nulls := l.Table.Engine == row.SQLite || (have.Desc == want.Desc) == (have.NullsFirst == want.NullsFirst)
+	nulls := !sqldialect.Of(l.Table.Engine).IndexesOrderNulls || (have.Desc == want.Desc) == (have.NullsFirst == want.NullsFirst)
 	return have.Column == want.Column && recollated(l.Table, have) == recollated(l.Table, want) && nulls
 }
 
@@ -68,12 +69,12 @@ func keyList(t *row.Table, keys []row.OrderKey) string {
 	for _, k := range keys {
 		text := sqltext.Quote(t.Columns[k.Column].Name)
 		if k.Bytes {
-			text += map[row.Engine]string{row.PostgreSQL: ` COLLATE "C"`, row.SQLite: " COLLATE BINARY"}[t.Engine]
+			text += sqldialect.Of(t.Engine).InBytes
 		}
 		if k.Desc {
 			text += " DESC"
 		}
-		if t.Engine == row.PostgreSQL && k.NullsFirst != k.Desc {
+		if sqldialect.Of(t.Engine).IndexesOrderNulls && k.NullsFirst != k.Desc {
 			text += map[bool]string{true: " NULLS FIRST", false: " NULLS LAST"}[k.NullsFirst]
 		}
 		all = append(all, text)
@@ -83,13 +84,11 @@ func keyList(t *row.Table, keys []row.OrderKey) string {
 
 func createIndex(t *row.Table, keys []row.OrderKey, partitioned bool) string {
 	list := keyList(t, keys)
-	on := sqltext.Quote(t.Table) + " (" + list + ")"
-	switch {
-	case t.Engine == row.SQLite:
-		name := t.Table + "_" + strings.NewReplacer(`"`, "", ",", "", " ", "_").Replace(strings.ToLower(list)) + "_idx"
-		return "CREATE INDEX " + sqltext.Quote(name) + " ON " + on
-	case partitioned: // which cannot be indexed concurrently
-		return "CREATE INDEX ON " + sqltext.Quote(t.Schema) + "." + on
+	name := t.Table + "_" + strings.NewReplacer(`"`, "", ",", "", " ", "_").Replace(strings.ToLower(list)) + "_idx"
+	d := sqldialect.Of(t.Engine)
+	create := "CREATE INDEX "
+	if !d.OneWriter && !partitioned { // A partitioned table cannot be indexed concurrently.
+		create += "CONCURRENTLY "
 	}
-	return "CREATE INDEX CONCURRENTLY ON " + sqltext.Quote(t.Schema) + "." + on
+	return create + d.IndexOn(t.Name, name) + " (" + list + ")"
 }

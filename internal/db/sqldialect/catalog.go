@@ -102,13 +102,13 @@ func (l Latest) Select(ctx context.Context, q feed.Select) (rows []row.Row, err 
 	return rows, err
 }
 
-// textQuery returns a statement about a table whose result is one column of text.
-func textQuery(e row.Engine, about row.Name, sql string, args ...any) feed.Select {
+// TextQuery returns a statement about a table whose result is one column of text.
+func TextQuery(e row.Engine, about row.Name, sql string, args ...any) feed.Select {
 	columns := []row.Column{{Name: "schema", Type: row.Type{Kind: row.Text, Engine: e}}}
 	return feed.Select{Table: &row.Table{Name: about, Engine: e, Columns: columns}, SQL: sql, Args: args}
 }
 
-// selectJSON runs a [textQuery], and decodes each of its rows.
+// selectJSON runs a [TextQuery], and decodes each of its rows.
 func selectJSON[T any](ctx context.Context, s Selector, q feed.Select) ([]T, error) {
 	rows, err := s.Select(ctx, q)
 	if err != nil {
@@ -133,7 +133,7 @@ func selectForeignKeys(ctx context.Context, s Selector, e row.Engine, sql string
 	found, err := selectJSON[struct {
 		From row.Name
 		sqlinfo.ForeignKey
-	}](ctx, s, textQuery(e, tables[0], sql, string(names)))
+	}](ctx, s, TextQuery(e, tables[0], sql, string(names)))
 	keys := map[row.Name][]sqlinfo.ForeignKey{}
 	for _, key := range found {
 		keys[key.From] = append(keys[key.From], key.ForeignKey)

@@ -2,6 +2,7 @@ package sqldialect_test
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -291,6 +292,40 @@ func TestFingerprintChangesOnlyWithItsTable(t *testing.T) {
 			before := s.fingerprint(t, "items")
 			s.Exec(statement)
 			wantSame(t, "a change after "+statement, s.fingerprint(t, "items") != before, nil, changes)
+		}
+	})
+}
+
+func TestTraitsAndSyntaxAreThoseOfTheDatabase(t *testing.T) {
+	const schema = `CREATE TABLE items (id integer PRIMARY KEY, name text);
+		INSERT INTO items VALUES (1, 'a'), (2, 'B'), (3, NULL)`
+	onDialects(t, schema, func(t *testing.T, s subject) {
+		for trait, c := range map[string]struct{ declared, observed bool }{
+			"DynamicTypes":  {s.DynamicTypes, s.Try("UPDATE items SET name = name WHERE id = 'text'") == nil},
+			"FoldsNames":    {s.FoldsNames, s.Try(`SELECT 1 FROM "ITEMS"`) == nil},
+			"LikeFoldsCase": {s.LikeFoldsCase, len(s.Column("SELECT id FROM items WHERE name LIKE 'A'")) == 1},
+			"NullsFirst":    {s.NullsFirst, s.Column("SELECT id FROM items ORDER BY name")[0] == "3"},
+			"NamedIndexes":  {s.NamedIndexes, s.Try("CREATE INDEX ON items (name)") != nil},
+			"OneWriter":     {s.OneWriter, s.ForUpdate == ""},
+		} {
+			wantSame(t, trait, c.declared, nil, c.observed)
+		}
+		for sql, want := range map[string][]string{
+			"SELECT id FROM items WHERE id < 3 ORDER BY name" + s.InBytes:         {"2", "1"},
+			"SELECT id FROM items WHERE name" + s.AsKey + " IN ('a', 'b', 'B ')":  {"1"},
+			"SELECT id FROM (SELECT id FROM items WHERE id = 1" + s.Fence + ") i": {"1"},
+			"SELECT id FROM items WHERE id = 1" + s.ForShare:                      {"1"},
+			"SELECT id FROM items WHERE id = 2" + s.ForUpdate:                     {"2"},
+			"SELECT id FROM items WHERE id = 3" + s.ForUpdateNoWait:               {"3"},
+			"SELECT " + fmt.Sprintf(s.AsLiteral, "'O''Neil'"):                     {"'O''Neil'"},
+		} {
+			wantSame(t, sql, s.Column(sql), nil, want)
+		}
+		s.Exec("CREATE INDEX " + s.IndexOn(s.name("items"), "by_name") + " (name)")
+		second := "SELECT " + s.Placeholder(2) + s.Cast("text") + " WHERE 'one' = " + s.Placeholder(1)
+		rows, err := s.latest.Select(t.Context(), sqldialect.TextQuery(s.latest.DB.Engine(), row.Name{}, second, "one", "two"))
+		if err != nil || len(rows) != 1 || rows[0][0].Text() != "two" {
+			t.Errorf("%s = %v, %v, want the second argument", second, rows, err)
 		}
 	})
 }

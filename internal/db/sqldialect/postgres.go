@@ -14,14 +14,25 @@ import (
 )
 
 var postgres = Dialect{
-	Catalog: postgresCatalog{},
+	Traits:          Traits{TypedParams: true, ArrayParams: true, Locales: true, IndexesOrderNulls: true, PartialOldRows: true, RowSecurity: true},
+	Catalog:         postgresCatalog{},
+	Title:           "PostgreSQL",
+	KeyAdvice:       "let a sequence generate the key",
+	ParamMark:       "$",
+	InBytes:         ` COLLATE "C"`,
+	AsKey:           `::text COLLATE "default"`, // The cast removes padding, and that collation is deterministic.
+	AsLiteral:       `quote_literal(%s::text) COLLATE "C"`,
+	ForShare:        " FOR SHARE",
+	ForUpdate:       " FOR NO KEY UPDATE",
+	ForUpdateNoWait: " FOR NO KEY UPDATE NOWAIT",
+	Fence:           " OFFSET 0",
 }
 
 type postgresCatalog struct{}
 
-// about returns a [textQuery] whose $1 is a relation.
+// about returns a [TextQuery] whose $1 is a relation.
 func (postgresCatalog) about(relation row.Name, sql string) feed.Select {
-	return textQuery(row.PostgreSQL, relation, sql, sqltext.QuoteTable(relation))
+	return TextQuery(row.PostgreSQL, relation, sql, sqltext.QuoteTable(relation))
 }
 
 const postgresIndexes = `SELECT json_build_object('Name', i.relname, 'Table', json_build_object('Schema', nspname, 'Table', c.relname),
@@ -37,7 +48,7 @@ func (c postgresCatalog) Indexes(ctx context.Context, s Selector, table row.Name
 }
 
 func (postgresCatalog) UniqueIndexes(ctx context.Context, s Selector) ([]sqlinfo.Index, error) {
-	return selectJSON[sqlinfo.Index](ctx, s, textQuery(row.PostgreSQL, row.Name{}, postgresIndexes+" WHERE indisunique"))
+	return selectJSON[sqlinfo.Index](ctx, s, TextQuery(row.PostgreSQL, row.Name{}, postgresIndexes+" WHERE indisunique"))
 }
 
 func (c postgresCatalog) Predicate(ctx context.Context, s Selector, x sqlinfo.Index) (Predicate, error) {

@@ -6,13 +6,59 @@ package sqldialect
 
 import (
 	"fmt"
+	"strconv"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // Dialect describes one database system. It is shared, and must not be changed.
 type Dialect struct {
+	Traits
 	Catalog
+	// Title is the name that people use. KeyAdvice tells them how to get keys that never come back.
+	Title, KeyAdvice string
+	// ParamMark precedes the number of a parameter. OwnParams are the symbols that begin one in
+	// handwritten SQL, where it would take the value of another.
+	ParamMark string
+	OwnParams []string
+	// InBytes follows a text that is compared and sorted by its bytes, and AsKey one that may equal
+	// only a text of the same spelling and padding.
+	InBytes, AsKey string
+	// AsLiteral is the format of an expression that returns a value as an SQL literal.
+	AsLiteral string
+	// These clauses lock the rows of a SELECT, and are empty where there is one writer. ForUpdate
+	// does not wait for inserts of rows that refer to them.
+	ForShare, ForUpdate, ForUpdateNoWait string
+	// Fence ends a subquery that the database must not merge with its surroundings.
+	Fence string
+	// StatementClock is SQL for the Unix time in milliseconds, unless a transaction has one time.
+	StatementClock string
+	// SchemaVersion selects a text that changes with any migration, unless the adapter reports it.
+	SchemaVersion string
+	// BareViolation is in the error for a violated foreign key, if that error names no columns.
+	BareViolation string
+}
+
+// Traits are the reasons for which shared code treats databases differently.
+type Traits struct {
+	// DynamicTypes means that a column can hold any kind of value, which its affinity converts. No
+	// type exists for booleans, times, decimals or JSON, and lengths are not enforced.
+	DynamicTypes bool
+	// TypedParams means that the database reports the types of parameters, and takes them as text.
+	TypedParams       bool
+	ArrayParams       bool // A list is one parameter.
+	FoldsNames        bool // Names ignore case.
+	LikeFoldsCase     bool // LIKE ignores case and has no default escape, and there is no ILIKE.
+	Locales           bool // Collations come from locales, whose rules only the database knows.
+	NullsFirst        bool // NULL is the smallest value.
+	IndexesOrderNulls bool // An index has its own place for NULL, and serves only that order.
+	NamedIndexes      bool // CREATE INDEX needs a name, and takes a table without its schema.
+	OneWriter         bool // A write needs no lock.
+	Embedded          bool // The database runs in this process, with its clock and no network.
+	PartialOldRows    bool // The change feed may omit columns of an old row.
+	JoinsCommits      bool // The change feed may deliver several transactions as one.
+	RowSecurity       bool // The database has roles and policies.
 }
 
 var dialects = [...]*Dialect{row.PostgreSQL: &postgres, row.SQLite: &sqlite}
@@ -30,3 +76,22 @@ func Check(e row.Engine) error {
 
 // Unknown returns the error for the default case of a switch over engines.
 func Unknown(e row.Engine) error { return fmt.Errorf("the database engine %d is not supported", e) }
+
+// Placeholder returns the text of a statement's nth parameter, counted from 1.
+func (d *Dialect) Placeholder(n int) string { return d.ParamMark + strconv.Itoa(n) }
+
+// Cast returns what follows an expression to give it a type. Dynamic types need nothing.
+func (d *Dialect) Cast(typ string) string {
+	if d.DynamicTypes {
+		return ""
+	}
+	return "::" + typ
+}
+
+// IndexOn returns what stands between CREATE INDEX and the columns. It uses name only if it must.
+func (d *Dialect) IndexOn(table row.Name, name string) string {
+	if d.NamedIndexes {
+		return sqltext.Quote(name) + " ON " + sqltext.Quote(table.Table)
+	}
+	return "ON " + sqltext.QuoteTable(table)
+}

@@ -14,14 +14,26 @@ import (
 )
 
 var sqlite = Dialect{
-	Catalog: sqliteCatalog{},
+	Traits:         Traits{DynamicTypes: true, FoldsNames: true, LikeFoldsCase: true, NullsFirst: true, NamedIndexes: true, OneWriter: true, Embedded: true, JoinsCommits: true},
+	Catalog:        sqliteCatalog{},
+	Title:          "SQLite",
+	KeyAdvice:      "declare the key INTEGER PRIMARY KEY AUTOINCREMENT",
+	ParamMark:      "?",
+	OwnParams:      []string{"?", ":", "@", "#"},
+	InBytes:        " COLLATE BINARY",
+	AsKey:          " COLLATE BINARY",
+	AsLiteral:      "quote(%s)",
+	Fence:          " LIMIT -1 OFFSET 0",
+	StatementClock: "round(unixepoch('subsec') * 1000)",
+	SchemaVersion:  "SELECT CAST(schema_version AS TEXT) FROM pragma_schema_version",
+	BareViolation:  "FOREIGN KEY constraint failed",
 }
 
 type sqliteCatalog struct{}
 
-// about returns a [textQuery] whose ?1 is the name of a table or an index.
+// about returns a [TextQuery] whose ?1 is the name of a table or an index.
 func (sqliteCatalog) about(name row.Name, sql string) feed.Select {
-	return textQuery(row.SQLite, name, sql, name.Table)
+	return TextQuery(row.SQLite, name, sql, name.Table)
 }
 
 // sqliteIndex describes the index l of the table t.
@@ -38,7 +50,7 @@ func (c sqliteCatalog) Indexes(ctx context.Context, s Selector, table row.Name) 
 func (sqliteCatalog) UniqueIndexes(ctx context.Context, s Selector) ([]sqlinfo.Index, error) {
 	const sql = "SELECT " + sqliteIndex + ` FROM (SELECT 'main' AS schema, name FROM main.sqlite_schema WHERE type = 'table') t,
 		pragma_index_list(t.name) l WHERE l."unique"`
-	return selectJSON[sqlinfo.Index](ctx, s, textQuery(row.SQLite, row.Name{}, sql))
+	return selectJSON[sqlinfo.Index](ctx, s, TextQuery(row.SQLite, row.Name{}, sql))
 }
 
 // definition returns the statement that has created a table or an index, or "".

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/row"
@@ -52,7 +53,7 @@ func addColumnDDL(table row.Name, column string) string {
 
 func sameTable(engine row.Engine, a, b string) bool {
 	x, y := row.ParseName(engine, a).String(), row.ParseName(engine, b).String()
-	return x == y || engine == row.SQLite && strings.EqualFold(x, y)
+	return x == y || sqldialect.Of(engine).FoldsNames && strings.EqualFold(x, y)
 }
 
 // unlisted returns the placeholders that neither row.key nor columns mentions. They are right only

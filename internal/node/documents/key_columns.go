@@ -3,6 +3,7 @@ package documents
 import (
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/row"
@@ -70,13 +71,18 @@ func (t Tables) referenceInBytes(name string, target int) string {
 		return ""
 	}
 	own, key := t.Updates.Columns[column].Type, t.Entity.Columns[target].Type
-	if own.Engine == row.SQLite {
+	switch own.Engine {
+	case row.PostgreSQL:
+		if key.Kind == row.Text && comparesExactly(key) && !comparesExactly(own) {
+			return `::text COLLATE "C"`
+		}
+	case row.SQLite:
 		comparesLikeKey := own.Collation == key.Collation && !exactkey.Of(t.Entity).Has(target)
 		if own.Collation != row.C && !comparesLikeKey {
 			return " COLLATE BINARY"
 		}
-	} else if key.Kind == row.Text && comparesExactly(key) && !comparesExactly(own) {
-		return `::text COLLATE "C"`
+	default:
+		panic(sqldialect.Unknown(own.Engine))
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -157,9 +158,9 @@ func comparesExactly(t row.Type) bool {
 	case row.Int:
 		return true
 	case row.UUID, row.Enum:
-		return t.Engine == row.PostgreSQL
+		return !sqldialect.Of(t.Engine).DynamicTypes
 	case row.Text:
-		keepsText := t.Engine == row.PostgreSQL || t.Affinity == row.AffinityText
+		keepsText := !sqldialect.Of(t.Engine).DynamicTypes || t.Affinity == row.AffinityText
 		return keepsText && slices.Contains([]row.Collation{row.C, row.CUTF8, row.Locale}, t.Collation)
 	}
 	return false
@@ -167,8 +168,7 @@ func comparesExactly(t row.Type) bool {
 
 func (t Tables) isGenerated(column int) bool {
 	c := t.Updates.Columns[column]
-	isRowID := t.Updates.Engine == row.SQLite && column == t.Updates.Key[0] && strings.EqualFold(c.Type.Name, "INTEGER")
-	return c.Default != "" || c.Computed || isRowID
+	return c.Default != "" || c.Computed
 }
 
 func (t Tables) checkTouch(name string) error {
@@ -180,7 +180,7 @@ func (t Tables) checkTouch(name string) error {
 		return unfit("touch: %s has no column %q", t.Entity.Name, name)
 	}
 	c := t.Entity.Columns[i]
-	isTime := c.Type.Kind == row.Timestamp || c.Type.Kind == row.TimestampTZ || t.Entity.Engine == row.SQLite
+	isTime := c.Type.Kind == row.Timestamp || c.Type.Kind == row.TimestampTZ || sqldialect.Of(t.Entity.Engine).DynamicTypes
 	if !isTime || c.Computed || slices.Contains(t.Entity.Key, i) {
 		return unfit("touch: the column %s of %s is not a timestamp that can be set", name, t.Entity.Name)
 	}

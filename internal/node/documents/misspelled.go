@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -36,11 +37,7 @@ func FindMisspelled(ctx context.Context, db feed.Database, t Tables) (found []Mi
 	l := &layout{Tables: t}
 	text := l.computed("key", row.Text)
 	search := l.selection(l.statement(t.misspelledSQL()), text, text, text)
-	var rows []row.Row
-	err := db.Read(ctx, func(snapshot feed.Snapshot) (err error) {
-		rows, err = snapshot.Select(ctx, search)
-		return err
-	})
+	rows, err := sqldialect.Latest{DB: db}.Select(ctx, search)
 	for _, r := range rows {
 		m := Misspelled{Key: r[0].Text()}
 		if firstMatch, lastMatch := r[1].Text(), r[2].Text(); firstMatch == lastMatch {
@@ -71,10 +68,10 @@ func (t Tables) misspelledSQL() string {
 // castTo returns the cast without which PostgreSQL would compare a citext column as text.
 func (t Tables) castTo(reference string) string {
 	i := t.Updates.Column(reference)
-	if t.Updates.Engine != row.PostgreSQL || i < 0 || t.Updates.Columns[i].Type.Kind != row.Opaque {
+	if i < 0 || t.Updates.Columns[i].Type.Kind != row.Opaque {
 		return ""
 	}
-	return "::" + t.Updates.Columns[i].Type.Name
+	return sqldialect.Of(t.Updates.Engine).Cast(t.Updates.Columns[i].Type.Name)
 }
 
 // respellSQL gives edits another key, unless a row has got theirs meanwhile.
@@ -95,7 +92,7 @@ func (t Tables) lacksRow() string {
 	references := t.referenceColumns()
 	for i, key := range t.entityColumns() {
 		reference := qualified(t.Updates, references[i].name)
-		if t.Updates.Engine == row.PostgreSQL {
+		if sqldialect.Of(t.Updates.Engine).Locales {
 			reference += references[i].inBytes
 		}
 		same = append(same, qualified(t.Entity, key.name)+key.inBytes+" = "+reference)
@@ -109,13 +106,9 @@ func qualified(table *row.Table, column string) string {
 
 // asLiterals returns the expression that lists the values of some columns as SQL literals.
 func (t Tables) asLiterals(columns []string) string {
-	format := "quote(%s)"
-	if t.Updates.Engine == row.PostgreSQL {
-		format = `quote_literal(%s::text) COLLATE "C"`
-	}
 	var literals []string
 	for _, column := range columns {
-		literals = append(literals, fmt.Sprintf(format, column))
+		literals = append(literals, fmt.Sprintf(sqldialect.Of(t.Updates.Engine).AsLiteral, column))
 	}
 	return strings.Join(literals, " || ', ' || ")
 }

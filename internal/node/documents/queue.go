@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/live/feed"
@@ -41,32 +42,32 @@ func (o Options) Notifies() bool { return slices.Contains(o.Webhooks, webhooks.C
 // QueueDDL returns the statements that give a table the columns that the changed webhook lacks. The
 // present rows count as notified.
 func QueueDDL(t Tables) (statements []string) {
-	table := sqltext.QuoteTable(t.Updates.Name)
-	isSQLite := t.Updates.Engine == row.SQLite
-	if isSQLite {
-		table = sqltext.Quote(t.Updates.Name.Table)
+	var alter string
+	var addNotified []string
+	switch t.Updates.Engine {
+	case row.PostgreSQL:
+		alter = "ALTER TABLE " + sqltext.QuoteTable(t.Updates.Name)
+		addNotified = []string{alter + " ADD COLUMN notified boolean NOT NULL DEFAULT true;", alter + " ALTER COLUMN notified SET DEFAULT false;"}
+	case row.SQLite:
+		table := sqltext.Quote(t.Updates.Name.Table)
+		alter = "ALTER TABLE " + table
+		addNotified = []string{alter + " ADD COLUMN notified boolean NOT NULL DEFAULT false;", "UPDATE " + table + " SET notified = true;"}
+	default:
+		panic(sqldialect.Unknown(t.Updates.Engine))
 	}
-	alter := "ALTER TABLE " + table
 	if t.Updates.Column(actorColumn) < 0 {
 		statements = append(statements, alter+" ADD COLUMN actor text;")
 	}
 	if t.Updates.Column(notifiedColumn) >= 0 {
 		return statements
 	}
-	if isSQLite {
-		statements = append(statements, alter+" ADD COLUMN notified boolean NOT NULL DEFAULT false;", "UPDATE "+table+" SET notified = true;")
-	} else {
-		statements = append(statements, alter+" ADD COLUMN notified boolean NOT NULL DEFAULT true;", alter+" ALTER COLUMN notified SET DEFAULT false;")
-	}
+	statements = append(statements, addNotified...)
 	return append(statements, QueueIndexDDL(t.Updates.Name, t.Updates.Engine, t.Identity()))
 }
 
 // QueueIndexDDL returns the statement that creates the index by which changed documents are found.
 func QueueIndexDDL(table row.Name, engine row.Engine, identity []string) string {
-	on := "ON " + sqltext.QuoteTable(table)
-	if engine == row.SQLite {
-		on = sqltext.Quote(table.Table+"_changed") + " ON " + sqltext.Quote(table.Table)
-	}
+	on := sqldialect.Of(engine).IndexOn(table, table.Table+"_changed")
 	return fmt.Sprintf("CREATE INDEX %s (%s) WHERE NOT notified;", on, quotedList(identity))
 }
 
@@ -80,7 +81,7 @@ func (t Tables) checkQueue() error {
 	if !isText || actor.NotNull || actor.Computed || slices.Contains(t.Identity(), actorColumn) {
 		return unfit("webhooks: the column actor of %s must be text that may be NULL, and have no other use", u.Name)
 	}
-	if !notified.NotNull || notified.Computed || u.Engine == row.PostgreSQL && notified.Type.Kind != row.Bool {
+	if !notified.NotNull || notified.Computed || !sqldialect.Of(u.Engine).DynamicTypes && notified.Type.Kind != row.Bool {
 		return unfit("webhooks: the column notified of %s must be boolean NOT NULL DEFAULT false", u.Name)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/live/row"
@@ -85,7 +86,7 @@ func (s *Service) insertFirst(ctx context.Context, l *layout, r newRow) (inserte
 // every writer does. An advisory lock needs no privilege on the entity's table, and never holds up
 // the application.
 func (l *layout) lockDocument(ctx context.Context, tx write.Tx, key []row.Value) error {
-	if l.Updates.Engine != row.PostgreSQL {
+	if sqldialect.Of(l.Updates.Engine).OneWriter {
 		return nil
 	}
 	// At a stricter level, the next statement would not see the row of the seeder that came first.

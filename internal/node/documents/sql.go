@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/keyreuse/owntable"
 	"github.com/tidewire/tidewire/live/feed"
@@ -50,12 +51,8 @@ func (s *statement) values(values ...row.Value) {
 }
 
 func (s *statement) argument(value any) {
-	mark := "$"
-	if s.engine == row.SQLite {
-		mark = "?"
-	}
 	s.args = append(s.args, value)
-	s.text(mark, strconv.Itoa(len(s.args)))
+	s.text(sqldialect.Of(s.engine).Placeholder(len(s.args)))
 }
 
 func quotedList(names []string) string {

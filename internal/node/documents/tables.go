@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -205,8 +206,8 @@ func (t tap) Commit(tx *feed.Tx) {
 func (t *table) routeLocked(tx *feed.Tx, change *feed.Change, shrunk map[*document]bool) {
 	switch change.Op {
 	case feed.Insert:
-		// The feed of SQLite may join transactions, so an insert there can be an unrelated edit.
-		if d := t.routeInsertLocked(tx, change); d != nil && change.Table.Engine == row.PostgreSQL {
+		// Where the feed joins transactions, an insert can be an unrelated edit.
+		if d := t.routeInsertLocked(tx, change); d != nil && !sqldialect.Of(change.Table.Engine).JoinsCommits {
 			delete(shrunk, d)
 		}
 	case feed.Delete:

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -172,7 +173,7 @@ func (l *layout) touchAs(ctx context.Context, tx write.Tx, writer *sqlrole.Ident
 
 func (l *layout) setTouch(ctx context.Context, tx write.Tx, edits []edit) (touched int64, _ error) {
 	s := l.statement("UPDATE ", sqltext.QuoteTable(l.Entity.Name), " SET ", sqltext.Quote(l.touch), " = ")
-	if l.Entity.Engine == row.SQLite {
+	if sqldialect.Of(l.Entity.Engine).DynamicTypes {
 		now, err := storedTime(l.Entity.Columns[l.Entity.Column(l.touch)], time.Now())
 		if err != nil {
 			return 0, err
@@ -188,11 +189,8 @@ func (l *layout) setTouch(ctx context.Context, tx write.Tx, edits []edit) (touch
 		s.separate(i, " OR ")
 		s.equals(columns, e.key)
 	}
-	if l.Entity.Engine == row.PostgreSQL {
-		// Waiting for one row while holding others could deadlock the application.
-		s.text(" FOR NO KEY UPDATE NOWAIT")
-	}
-	s.text(")")
+	// Waiting for one row while holding others could deadlock the application.
+	s.text(sqldialect.Of(l.Entity.Engine).ForUpdateNoWait, ")")
 	return tx.Run(ctx, s.sql.String(), s.args)
 }
 

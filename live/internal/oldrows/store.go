@@ -27,6 +27,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -69,7 +70,7 @@ func New(o Options) *Store {
 // not wait for the index to load. release must be called once.
 func (s *Store) Need(t *row.Table, columns row.Mask) (release func()) {
 	kept := nonKeyColumns(t, columns)
-	if t.Engine != row.PostgreSQL || len(kept) == 0 {
+	if !sqldialect.Of(t.Engine).PartialOldRows || len(kept) == 0 {
 		return func() {}
 	}
 	s.mu.Lock()
@@ -93,7 +94,7 @@ func (s *Store) Need(t *row.Table, columns row.Mask) (release func()) {
 // because the feed sends them or because an index has all rows.
 func (s *Store) Covers(t *row.Table, columns row.Mask) bool {
 	kept := nonKeyColumns(t, columns)
-	if t.Engine != row.PostgreSQL || len(kept) == 0 {
+	if !sqldialect.Of(t.Engine).PartialOldRows || len(kept) == 0 {
 		return true
 	}
 	s.mu.Lock()

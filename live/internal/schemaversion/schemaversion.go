@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -54,24 +55,17 @@ func (c *Cache) Version(ctx context.Context, db feed.Database, maxAge time.Durat
 	return version
 }
 
-var sqliteVersion = feed.Select{
-	SQL:   "SELECT CAST(schema_version AS TEXT) FROM pragma_schema_version",
-	Table: &row.Table{Engine: row.SQLite, Columns: []row.Column{{Type: row.Type{Kind: row.Text, Engine: row.SQLite}}}},
-}
-
 func read(ctx context.Context, db feed.Database) (version string, err error) {
 	if ask := sqlinfo.AttachedOf(db).SchemaVersion; ask != nil {
 		return ask(ctx)
 	}
-	if _, hasCatalog := feed.As[sqlinfo.Analyzer](db); !hasCatalog || db.Engine() != row.SQLite {
+	if _, hasCatalog := feed.As[sqlinfo.Analyzer](db); !hasCatalog || sqldialect.Of(db.Engine()).SchemaVersion == "" {
 		return "", errors.ErrUnsupported
 	}
-	err = db.Read(ctx, func(s feed.Snapshot) error {
-		rows, err := s.Select(ctx, sqliteVersion)
-		for _, r := range rows {
-			version = r[0].Text()
-		}
-		return err
-	})
+	q := sqldialect.TextQuery(db.Engine(), row.Name{}, sqldialect.Of(db.Engine()).SchemaVersion)
+	rows, err := sqldialect.Latest{DB: db}.Select(ctx, q)
+	for _, r := range rows {
+		version = r[0].Text()
+	}
 	return version, err
 }

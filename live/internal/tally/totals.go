@@ -3,6 +3,7 @@ package tally
 import (
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -118,7 +119,7 @@ func hasScale(sum, scale row.Value) bool {
 
 // hasOtherSpellings reports whether a column may hold a value that equals v but is shown otherwise.
 func hasOtherSpellings(t row.Type, v row.Value) bool {
-	untyped := t.Engine == row.SQLite && t.Affinity == row.AffinityNone // it keeps 1 and 1.0 apart
+	untyped := sqldialect.Of(t.Engine).DynamicTypes && t.Affinity == row.AffinityNone // it keeps 1 and 1.0 apart
 	switch v.Kind() {
 	case row.Numeric:
 		return true

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/internal/finding"
 )
@@ -14,7 +16,7 @@ import (
 // Racing finds the entities whose writes change the rows that their own rule reads. Without strict,
 // two such writes can both pass, as when two owners remove each other. SQLite has one writer.
 func Racing(cfg config.Config) (found []finding.Finding) {
-	if strings.HasPrefix(string(cfg.Database), "sqlite:") {
+	if engine, _, _ := dburl.Parse(string(cfg.Database)); sqldialect.Of(engine).OneWriter {
 		return nil
 	}
 	writes := plainWrites(cfg)

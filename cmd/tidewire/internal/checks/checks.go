@@ -59,7 +59,6 @@ var list = []check{
 	{run: (*examination).wrongTables, needs: database},
 	{run: (*examination).queries, needs: database},
 	{run: (*examination).referenceCollations, needs: database},
-	{run: (*examination).postgresReferenceCollations, needs: database | onPostgres},
 	{run: (*examination).rowGuardKeys, needs: database},
 	{run: (*examination).rowGuardIdentities, needs: database},
 	{run: (*examination).documentPolicies, needs: database},

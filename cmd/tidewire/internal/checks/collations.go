@@ -14,8 +14,19 @@ import (
 
 const mixedUpKeys = "so your own conditions and triggers can give one user the rows of another, whose key differs only in case or trailing spaces"
 
-// referenceCollations examines SQLite's foreign keys from and to the tables of entities.
+// referenceCollations examines the foreign keys from and to the tables of entities.
 func (x *examination) referenceCollations(ctx context.Context) {
+	switch x.db.Engine() {
+	case row.PostgreSQL:
+		x.postgresReferenceCollations(ctx)
+	case row.SQLite:
+		x.sqliteReferenceCollations(ctx)
+	default:
+		x.failDatabase(sqldialect.Unknown(x.db.Engine()))
+	}
+}
+
+func (x *examination) sqliteReferenceCollations(ctx context.Context) {
 	tables, err := surveyIfCollated(ctx, x.db)
 	if err != nil {
 		x.failDatabase(err)
@@ -28,7 +39,7 @@ func (x *examination) referenceCollations(ctx context.Context) {
 	hasEntity := func(t *survey.Table) bool { return ofEntities[strings.ToLower(t.Table)] }
 	var names []row.Name
 	for _, t := range tables.Tables {
-		if t.Def != nil && len(t.ForeignKeys) > 0 {
+		if t.Def != nil {
 			names = append(names, t.Name)
 		}
 	}
@@ -46,10 +57,10 @@ func (x *examination) referenceCollations(ctx context.Context) {
 	}
 }
 
-// surveyIfCollated returns no tables unless the database is SQLite, and one declares a collation.
+// surveyIfCollated returns no tables unless one declares a collation.
 func surveyIfCollated(ctx context.Context, db feed.Database) (*survey.Database, error) {
 	surveyor, canSurvey := feed.As[survey.Surveyor](db)
-	if !canSurvey || db.Engine() != row.SQLite {
+	if !canSurvey {
 		return &survey.Database{}, nil
 	}
 	isCollated, err := holds(ctx, db, "SELECT '' FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB '_tidewire_*' AND sql LIKE '%COLLATE%'")

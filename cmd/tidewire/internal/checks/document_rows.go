@@ -120,11 +120,7 @@ func (x *examination) reusedKeys(subject declaration, entity *row.Table) {
 	if len(entity.Key) > 1 || !isInteger || key.Default != "" || key.Computed {
 		return
 	}
-	fix := "let a sequence generate the key"
-	if entity.Engine == row.SQLite {
-		fix = "declare the key INTEGER PRIMARY KEY AUTOINCREMENT"
-	}
 	x.hint("KEY_REUSED", subject.name,
 		fmt.Sprintf("%s: if a key of %s is ever used again during an outage, an open editor or a copy on a device can send the deleted row's text to the new one", subject, entity.Name),
-		"to rule that out, "+fix)
+		"to rule that out, "+sqldialect.Of(entity.Engine).KeyAdvice)
 }

@@ -57,10 +57,17 @@ func quoteAll(names []string) string {
 func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase bool) []string {
 	mapped := o.MappedColumns()
 	table, target := sqltext.QuoteTable(name), sqltext.QuoteTable(entity.Name)
-	id, binary := "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", "bytea"
-	if entity.Engine == row.SQLite {
+	var id, binary string
+	needsCascade := false
+	switch entity.Engine {
+	case row.PostgreSQL:
+		id, binary = "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", "bytea"
+	case row.SQLite:
 		table, target = sqltext.Quote(name.Table), sqltext.Quote(entity.Name.Table)
 		id, binary = "INTEGER PRIMARY KEY", "BLOB"
+		needsCascade = true
+	default:
+		panic(sqldialect.Unknown(entity.Engine))
 	}
 	lines := []string{"CREATE TABLE " + table + " (", "  id " + id + ","}
 	var columns, targets []string
@@ -90,7 +97,7 @@ func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase 
 	if o.Notifies() {
 		lines = append(lines, documents.QueueIndexDDL(name, entity.Engine, slices.Concat(columns, mapped)))
 	}
-	if entity.Engine == row.SQLite {
+	if needsCascade {
 		lines = append(lines, cascadeDDL(name, entity, operands))
 	}
 	if supabase {
@@ -137,10 +144,7 @@ func (x *examination) documentCascade(ctx context.Context, db feed.Database, sub
 }
 
 func indexDDL(name row.Name, engine row.Engine, columns []string) string {
-	if engine == row.SQLite {
-		return fmt.Sprintf("CREATE INDEX %s ON %s (%s);", sqltext.Quote(name.Table+"_document"), sqltext.Quote(name.Table), quoteAll(columns))
-	}
-	return fmt.Sprintf("CREATE INDEX ON %s (%s);", sqltext.QuoteTable(name), quoteAll(columns))
+	return fmt.Sprintf("CREATE INDEX %s (%s);", sqldialect.Of(engine).IndexOn(name, name.Table+"_document"), quoteAll(columns))
 }
 
 func enableRowSecurity(name row.Name) string {
@@ -155,14 +159,12 @@ func holds(ctx context.Context, db feed.Database, sql string, args ...any) (bool
 
 // selectTexts runs a statement whose result has one column of text.
 func selectTexts(ctx context.Context, db feed.Database, sql string, args ...any) ([]row.Row, error) {
-	engine := db.Engine()
-	result := &row.Table{Engine: engine, Columns: []row.Column{{Type: row.Type{Kind: row.Text, Engine: engine}}}}
-	return sqldialect.Latest{DB: db}.Select(ctx, feed.Select{Table: result, SQL: sql, Args: args})
+	return sqldialect.Latest{DB: db}.Select(ctx, sqldialect.TextQuery(db.Engine(), row.Name{}, sql, args...))
 }
 
 // isSupabase reports whether the database has the roles through which Supabase's API serves tables.
 func isSupabase(ctx context.Context, db feed.Database) bool {
-	if db.Engine() != row.PostgreSQL {
+	if !sqldialect.Of(db.Engine()).RowSecurity {
 		return false
 	}
 	found, err := holds(ctx, db, `SELECT '' FROM pg_roles, pg_namespace WHERE rolname = 'anon' AND nspname = 'auth'`)
@@ -176,8 +178,12 @@ func (x *examination) updatesTable(ctx context.Context, db feed.Database, subjec
 		return err
 	}
 	x.reusedKeys(subject, t.Entity)
-	if db.Engine() == row.SQLite {
+	switch db.Engine() {
+	case row.PostgreSQL:
+	case row.SQLite:
 		return x.documentCascade(ctx, db, subject, t)
+	default:
+		return sqldialect.Unknown(db.Engine())
 	}
 	open, err := holds(ctx, db, `SELECT '' FROM pg_class, pg_roles WHERE pg_class.oid = $1::regclass AND NOT relrowsecurity
 		AND rolname IN ('anon', 'authenticated') AND has_any_column_privilege(pg_roles.oid, pg_class.oid, 'SELECT, INSERT')`, sqltext.QuoteTable(name))

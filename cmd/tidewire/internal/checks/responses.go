@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/query"
@@ -129,7 +130,7 @@ func columnsEqualToInputs(where string) (columns []string) {
 }
 
 func comparableName(engine row.Engine, name row.Name) row.Name {
-	if engine == row.SQLite {
+	if sqldialect.Of(engine).FoldsNames {
 		return row.Name{Table: strings.ToLower(name.Table)}
 	}
 	return name

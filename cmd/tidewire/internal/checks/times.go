@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -44,7 +45,7 @@ func (x *examination) assumedInterval(cfg config.Config, q *query.Query) {
 // timeInputs warns of the inputs that SQLite would compare in another form than the stored one.
 func (x *examination) timeInputs(q *query.Query) {
 	for _, p := range q.InputParams() {
-		if k := p.Type.Kind; q.Table.Engine == row.SQLite && (k == row.Timestamp || k == row.TimestampTZ) {
+		if k := p.Type.Kind; sqldialect.Of(q.Table.Engine).DynamicTypes && (k == row.Timestamp || k == row.TimestampTZ) {
 			x.warn("QUERY_TIME_INPUT", q.Definition.Name,
 				fmt.Sprintf("query %q: SQLite compares $%s as ISO 8601 text, which is wrong for CURRENT_TIMESTAMP or Unix times", q.Definition.Name, p.Name),
 				"remove the parameter's type, and pass times in the form that the column stores")

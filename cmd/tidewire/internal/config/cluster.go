@@ -35,13 +35,13 @@ func (c *Config) checkCluster() error {
 		return Errorf("cluster and a database in SQLite exclude each other: SQLite is a file of one machine, so the other nodes would not see it. Move the data to PostgreSQL, or remove cluster")
 	case url == "":
 		return Errorf("cluster.engine is %s, and database is missing", clusterDatabase)
-	case !isPostgres(url) && !isRedis(url) && !isNATS(url):
+	case !dburl.IsPostgres(url) && !isRedis(url) && !isNATS(url):
 		return Errorf("cluster.engine is none of %s, postgres://…, redis://… and nats://…", clusterDatabase)
 	case !isOrigin(c.Cluster.Address):
 		return Errorf("cluster.address is not a node's URL: want http://host:port or https://host:port")
 	}
 	all := []Sharing{{URL: url, Prefix: c.Cluster.Prefix, Durable: c.Cluster.Durable}}
-	if isPostgres(url) {
+	if dburl.IsPostgres(url) {
 		all = append(all, Sharing{URL: url, Prefix: c.Cluster.Prefix + DurableSchema, Durable: true})
 	}
 	for _, s := range all {

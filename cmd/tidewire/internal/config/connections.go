@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/tidewire/tidewire/internal/db/connbudget"
+	"github.com/tidewire/tidewire/internal/db/dburl"
 )
 
 // ConnectionShares divides postgres.connections. A share is zero if its server is not PostgreSQL.
@@ -24,11 +25,11 @@ func (c *Config) Connections() ConnectionShares {
 	p := c.Postgres
 	var s ConnectionShares
 	switch {
-	case isPostgres(c.ClusterURL()) && c.hasPostgres():
+	case dburl.IsPostgres(c.ClusterURL()) && c.hasPostgres():
 		s.Engine = connbudget.Engine(p.Connections)
 		engine := hostOf(c.ClusterURL())
 		s.OneServer = engine == hostOf(string(c.Database)) || engine == hostOf(string(p.ReplicationURL))
-	case isPostgres(c.ClusterURL()):
+	case dburl.IsPostgres(c.ClusterURL()):
 		s.Engine = p.Connections
 	}
 	if c.hasPostgres() {
@@ -47,7 +48,7 @@ func (s ConnectionShares) OnDatabaseServer() int {
 }
 
 func (c *Config) hasPostgres() bool {
-	return isPostgres(string(c.Database))
+	return dburl.IsPostgres(string(c.Database))
 }
 
 // hostOf returns the host and port of a PostgreSQL URL, or "" if there is none.
@@ -61,7 +62,7 @@ func hostOf(url string) string {
 
 func (c *Config) checkConnections() error {
 	least, uses := connbudget.LeastDatabase, ""
-	if c.hasPostgres() && isPostgres(c.ClusterURL()) {
+	if c.hasPostgres() && dburl.IsPostgres(c.ClusterURL()) {
 		least += connbudget.LeastEngine
 		uses = " with PostgreSQL as the cluster engine"
 	}

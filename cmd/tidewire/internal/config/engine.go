@@ -52,7 +52,7 @@ func (s Sharing) Check() error {
 		return s.redis().Check()
 	case isNATS(s.URL):
 		return s.nats().Check()
-	case isPostgres(s.URL):
+	case dburl.IsPostgres(s.URL):
 		return s.postgres().Check()
 	}
 	return fmt.Errorf("want postgres://…, redis://… or nats://…")
@@ -79,11 +79,6 @@ func scheme(url string) string {
 		return s
 	}
 	return ""
-}
-
-// isPostgres reports whether a URL names a PostgreSQL database.
-func isPostgres(url string) bool {
-	return dburl.IsPostgres(url)
 }
 
 // isRedis reports whether a URL names a Redis, a Valkey or several.

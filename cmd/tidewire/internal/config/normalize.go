@@ -113,7 +113,7 @@ var defaultPort = regexp.MustCompile(`(?i)^(?:(https://.+):443|(http://.+):80)/?
 func (c *Config) resolveDatabase(getenv func(string) string) error {
 	if c.Database == "" && (len(c.Entities)+len(c.Queries) > 0 || c.WritesDatabase()) {
 		url := getenv("DATABASE_URL")
-		if url != "" && !isPostgres(url) && dburl.SQLite(url) == nil {
+		if url != "" && !dburl.IsPostgres(url) && dburl.SQLite(url) == nil {
 			return Errorf("DATABASE_URL is not a direct PostgreSQL or SQLite URL: set database to postgres://… or sqlite:FILE")
 		}
 		c.Database = Secret(url)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
@@ -76,12 +77,10 @@ func CheckZones(ctx context.Context, db feed.Database, comparisons []timeformat.
 func localZone(ctx context.Context, db feed.Database) (zone string) {
 	const sql = `SELECT current_setting('TimeZone') FROM generate_series(now(), now() + interval '1 year', '1 month') AS at
 		WHERE extract(timezone FROM at) <> 0 LIMIT 1`
-	_ = db.Read(ctx, func(s feed.Snapshot) error { // Other checks report an outage.
-		rows, err := s.Select(ctx, feed.Select{Table: &row.Table{Columns: []row.Column{{Type: row.Type{Kind: row.Text}}}}, SQL: sql})
-		if len(rows) > 0 {
-			zone = rows[0][0].Text()
-		}
-		return err
-	})
+	// Other checks report an outage.
+	rows, _ := sqldialect.Latest{DB: db}.Select(ctx, sqldialect.TextQuery(db.Engine(), row.Name{}, sql))
+	if len(rows) > 0 {
+		zone = rows[0][0].Text()
+	}
 	return zone
 }

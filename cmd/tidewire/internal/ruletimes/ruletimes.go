@@ -17,10 +17,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // Code is that of a column whose values do not fit a rule.
@@ -35,7 +35,7 @@ func Check(ctx context.Context, db feed.Database, comparisons []timeformat.Compa
 			found = append(found, slices.DeleteFunc(warnings, func(w finding.Finding) bool { return slices.Contains(found, w) })...)
 			continue
 		}
-		if db.Engine() != row.SQLite {
+		if !sqldialect.Of(db.Engine()).DynamicTypes {
 			continue
 		}
 		values, err := sample(ctx, db, c.Table, c.Column)

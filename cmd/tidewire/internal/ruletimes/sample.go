@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -20,10 +21,14 @@ func sample(ctx context.Context, db feed.Database, table row.Name, column string
 	if err != nil {
 		return nil, err
 	}
-	if t.Engine == row.SQLite {
+	switch t.Engine {
+	case row.PostgreSQL:
+	case row.SQLite:
 		if values, err := readEnds(ctx, db, table, column, []string{"_rowid_"}); err == nil {
 			return values, nil
 		}
+	default:
+		return nil, sqldialect.Unknown(t.Engine)
 	}
 	// A WITHOUT ROWID table rejects that order. It is stored in the order of its key.
 	var key []string
@@ -36,7 +41,7 @@ func sample(ctx context.Context, db feed.Database, table row.Name, column string
 // readEnds returns a column's values in the first and the last rows of an order.
 func readEnds(ctx context.Context, db feed.Database, table row.Name, column string, order []string) (values []row.Value, err error) {
 	anyValue := row.Column{Name: column, Type: row.Type{Engine: row.SQLite, Kind: row.Dynamic}}
-	if db.Engine() == row.PostgreSQL { // Only text can be unreadable there.
+	if !sqldialect.Of(db.Engine()).DynamicTypes { // Only text can be unreadable there.
 		anyValue.Type = row.Type{Kind: row.Text}
 	}
 	result := &row.Table{Name: table, Engine: db.Engine(), Columns: []row.Column{anyValue}}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/row"
@@ -57,7 +58,7 @@ func isVector(t *survey.Table, c row.Column) bool {
 func (p *Plan) now(t *survey.Table, c row.Column) string {
 	sample := t.Columns[c.Name].Sample
 	switch {
-	case p.db.Engine == row.PostgreSQL:
+	case !sqldialect.Of(p.db.Engine).DynamicTypes:
 		if slices.Contains([]row.Kind{row.Timestamp, row.TimestampTZ, row.Date}, c.Type.Kind) {
 			return timeformat.Auto
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/rls"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -157,7 +158,7 @@ func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, 
 		case key && mayInsert && takesUUID(t, c):
 			insert.set(c.Name, "$new.uuid")
 		case now != "" && (createdName.MatchString(name) || updatedName.MatchString(name)):
-			if mayInsert && (c.Default == "" || p.db.Engine == row.SQLite) {
+			if mayInsert && (c.Default == "" || sqldialect.Of(p.db.Engine).DynamicTypes) {
 				insert.set(c.Name, now)
 			}
 			if mayUpdate && !key && updatedName.MatchString(name) {

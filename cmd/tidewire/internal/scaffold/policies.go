@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/row"
@@ -117,8 +118,12 @@ func (e *Entity) hasPolicies() bool { return e.policies != nil }
 
 // writePostgres writes the key postgres for such a database.
 func (p *Plan) writePostgres(w *writer) {
-	if p.db.Engine != row.PostgreSQL {
+	switch p.db.Engine {
+	case row.PostgreSQL:
+	case row.SQLite:
 		return
+	default:
+		panic(sqldialect.Unknown(p.db.Engine))
 	}
 	var security mapping
 	security.set("role", p.security.Role)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/finding"
@@ -22,7 +23,7 @@ var timeLikeName = regexp.MustCompile(`(_at|At|_on|[Tt]ime|[Dd]ate|[Cc]reated|[U
 // and that already holds times in several formats. It reads whole tables, so startup does not call
 // it. A column that cannot be read is skipped.
 func (d Declared) MixedTimes(ctx context.Context, db feed.Database) (found []finding.Finding) {
-	if db == nil || db.Engine() != row.SQLite {
+	if db == nil || !sqldialect.Of(db.Engine()).DynamicTypes {
 		return nil
 	}
 	seen := map[row.Name][]string{}
@@ -77,15 +78,12 @@ func storedTimeFormats(ctx context.Context, db feed.Database, t *row.Table, c ro
 			WHERE typeof(v) = 'integer' OR v GLOB '[0-9][0-9][0-9][0-9]-[0-9][0-9]-[0-9][0-9]*'
 			GROUP BY CASE typeof(v) WHEN 'integer' THEN v >= 1e11 ELSE substr(v, 11, 1) END LIMIT 16`,
 	}
-	_ = db.Read(ctx, func(s feed.Snapshot) error {
-		rows, err := s.Select(ctx, samples)
-		for _, r := range rows {
-			if format := timeformat.OfValue(r[0]); format != "" {
-				formats = append(formats, format)
-			}
+	rows, _ := sqldialect.Latest{DB: db}.Select(ctx, samples) // Other checks report an outage.
+	for _, r := range rows {
+		if format := timeformat.OfValue(r[0]); format != "" {
+			formats = append(formats, format)
 		}
-		return err
-	})
+	}
 	slices.Sort(formats)
 	return formats
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -62,7 +62,7 @@ func (d Declared) Served(ctx context.Context, node *tidewire.Node, cfg config.Co
 // one of [DeclareAll], so it has planned the policies already.
 func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db feed.Database, cfg config.Config) (map[string]error, error) {
 	secured := func(e config.Entity) bool { return e.RowSecurity || e.ImportedPolicies != "" }
-	if db.Engine() != row.PostgreSQL || !slices.ContainsFunc(cfg.Entities, secured) {
+	if !sqldialect.Of(db.Engine()).RowSecurity || !slices.ContainsFunc(cfg.Entities, secured) {
 		return nil, nil
 	}
 	blocked := map[string]error{}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/ruletimes"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
@@ -20,7 +21,7 @@ func RuleTimeWarnings(ctx context.Context, db feed.Database, cfg config.Config) 
 	}
 	comparisons := clockComparisons(ctx, db, cfg)
 	found := ruletimes.Check(ctx, db, comparisons)
-	if db.Engine() == row.PostgreSQL && cfg.Postgres.Timestamps == "" {
+	if !sqldialect.Of(db.Engine()).DynamicTypes && cfg.Postgres.Timestamps == "" {
 		found = append(found, ruletimes.CheckZones(ctx, db, comparisons)...)
 	}
 	return found

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/finding"
@@ -23,7 +24,7 @@ const CodeTimeMismatch = "MUTATION_TIME_FORMAT"
 func (d Declared) TimeMismatches(ctx context.Context, db feed.Database) (found []finding.Finding) {
 	for _, m := range d.plainWrites() {
 		whole := d.whole[m.Entity]
-		if db == nil || whole == nil || db.Engine() != row.SQLite {
+		if db == nil || whole == nil || !sqldialect.Of(db.Engine()).DynamicTypes {
 			continue
 		}
 		for _, c := range whole.Table.Columns {
@@ -63,12 +64,9 @@ func storedTimeFormat(ctx context.Context, db feed.Database, t *row.Table, c row
 		Table: &row.Table{Name: t.Name, Engine: t.Engine, Columns: []row.Column{{Name: "v", Type: row.Type{Engine: t.Engine, Kind: row.Dynamic}}}},
 		SQL:   `SELECT v FROM (SELECT ` + sqltext.Quote(c.Name) + ` AS v FROM main.` + sqltext.Quote(t.Table) + ` LIMIT 100) WHERE v IS NOT NULL LIMIT 1`,
 	}
-	_ = db.Read(ctx, func(s feed.Snapshot) error {
-		rows, err := s.Select(ctx, sample)
-		if len(rows) > 0 {
-			format = timeformat.OfValue(rows[0][0])
-		}
-		return err
-	})
+	rows, _ := sqldialect.Latest{DB: db}.Select(ctx, sample) // Other checks report an outage.
+	if len(rows) > 0 {
+		format = timeformat.OfValue(rows[0][0])
+	}
 	return format
 }
