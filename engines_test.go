@@ -44,9 +44,7 @@ var engineSwitches = map[string]int{
 
 // otherEngineTests counts, by file, the comparisons with an engine and the keys that name one.
 var otherEngineTests = map[string]int{
-	"cmd/tidewire/internal/scaffold/plan.go":   1,
 	"cmd/tidewire/internal/server/database.go": 2, // the table of adapters
-	"live/query/json.go":                       1,
 }
 
 func namesEngine(e ast.Expr) bool {

@@ -265,7 +265,7 @@ func (a arg) json() (json.RawMessage, string) {
 	}
 	t := a.typ
 	t.Bits = 64
-	if t.Engine == row.SQLite {
+	if isDynamic(t) {
 		t.Kind = row.Dynamic
 	}
 	return row.AppendJSON(nil, t, a.value), ""

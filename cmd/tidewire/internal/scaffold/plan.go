@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
@@ -225,7 +226,7 @@ func unusable(name string) bool { return name == "" || !utf8.ValidString(name) }
 
 // UTC reports whether the framework stores UTC in PostgreSQL's timestamp columns.
 func (p *Plan) UTC() bool {
-	return p.db != nil && p.db.Engine == row.PostgreSQL && slices.Contains([]string{"Prisma", "Drizzle", "Rails"}, p.Framework)
+	return p.db != nil && !sqldialect.Of(p.db.Engine).DynamicTypes && slices.Contains([]string{"Prisma", "Drizzle", "Rails"}, p.Framework)
 }
 
 // followsPolicies reports whether anything that is written depends on row-level security.
