@@ -145,4 +145,18 @@
 // the dependent entries, the engine's, a table's, an entry's, those of the queues. No other lock
 // than the first is held during a call of the database, a policy or Publish, with one exception:
 // callers of [Entry.Delta] and [Entry.Snapshot] of one entry wait for each other.
+//
+// # Files
+//
+// The prefix of a file's name says which part of the engine it belongs to:
+//
+//   - declare: declarations, their catalogs and their compiled plans.
+//   - commit: the way of a transaction from the feed to the queues of the entries.
+//   - read: the queue of reads, and how a read joins the feed.
+//   - strategy: the kinds of results, and what keeps each up to date.
+//   - revoke: taking rows away promptly when access ends.
+//   - limit: the bounds on memory and on the number of entries.
+//   - outage: what happens while the feed is down, or the engine is too slow for it.
+//   - rowcheck: the hidden queries of row guards.
+//   - audit: background comparisons with the database.
 package live
