@@ -1,9 +1,8 @@
 package plans
 
 import (
-	"sync/atomic"
-
 	"slices"
+	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/timeformat"

@@ -313,8 +313,10 @@ func TestFiltersSelectWhatTheDatabaseDoes(t *testing.T) {
 func TestHiddenRowsAndColumnsChangeNoFilteredResult(t *testing.T) {
 	withFilters(t, func(t *testing.T, w *filterWorld) {
 		r := testenv.Rand(t)
-		inputs := []string{`{"filter":{"cost":1}}`, `{"filter":{"nothing":1}}`, `{"sort":["cost"]}`, `{"filter":{"labels":{"some":{"owner_id":4}}}}`,
-			`{"filter":{"labels":{"some":{"id":5}}}}`, `{"filter":{"labels":{"none":{"name":"ann"}}}}`, `{"filter":{"assignee":{"some":{"name":"bug"}}}}`}
+		inputs := []string{
+			`{"filter":{"cost":1}}`, `{"filter":{"nothing":1}}`, `{"sort":["cost"]}`, `{"filter":{"labels":{"some":{"owner_id":4}}}}`,
+			`{"filter":{"labels":{"some":{"id":5}}}}`, `{"filter":{"labels":{"none":{"name":"ann"}}}}`, `{"filter":{"assignee":{"some":{"name":"bug"}}}}`,
+		}
 		for len(inputs) < 16 {
 			filter, _ := (&filterMaker{Rand: r, tests: 16, related: 2}).filter("i", issueFilterColumns, 1)
 			inputs = append(inputs, string(must(json.Marshal(object{"filter": filter, "sort": randomSort(r)}))))
