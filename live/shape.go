@@ -75,7 +75,7 @@ func (en *Entry) Shape() (s Shape, ok bool) {
 	}
 	// Only a served shape has marks, so that generated files do not depend on them.
 	if s.Where != nil {
-		s.Where = q.MarkedPredicate(declared, q.Definition.Name+" "+s.Fingerprint+" ")
+		s.Where = plans.Of(q).MarkedPredicate(declared, q.Definition.Name+" "+s.Fingerprint+" ").(*query.Predicate)
 	}
 	s.Params, s.Policy = json.RawMessage(en.ident.text), tp.policy != nil
 	return s, true

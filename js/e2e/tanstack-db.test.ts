@@ -18,6 +18,7 @@ interface Task {
   pos: number
   due: number | null
   title: string
+  created?: string
 }
 type Test = (task: db.Ref<Task>) => db.IR.BasicExpression<boolean>
 
@@ -32,7 +33,7 @@ queries:
     sort: *columns
     page: {size: 4, max: 64}
     guard: authenticated
-  - {name: few, entity: task, filter: *columns, sort: *columns, page: {size: 2, max: 8}, guard: authenticated}
+  - {name: few, entity: task, filter: [id, pos, due, title, created], sort: [id, pos, due, title, created], page: {size: 2, max: 8}, guard: authenticated}
   - {name: limited, entity: task, filter: *columns, order: id, limit: 5, guard: authenticated}
 mutations:
   - {name: add, entity: task, insert: {id: $id, owner: $actor.id, pos: $pos, title: $title}, guard: authenticated}
@@ -41,12 +42,13 @@ mutations:
 `
 // The titles have a collation that JavaScript does not share.
 const schema = (collation: string) => `CREATE TABLE tasks
-  (id integer PRIMARY KEY, owner text NOT NULL, pos integer NOT NULL, due integer, title text COLLATE ${collation} NOT NULL)`
+  (id integer PRIMARY KEY, owner text NOT NULL, pos integer NOT NULL, due integer, title text COLLATE ${collation} NOT NULL,
+   created timestamptz)`
 const TITLES = ['apple', 'Apple', 'Zebra', 'éclair', 'Éclair pie', 'banana', 'Pie']
 // Ann owns the even ids, and Bob the odd ones.
 const ROWS = Array.from({ length: 60 }, (_, id) => {
   const due = id % 11 < 2 ? 'NULL' : id % 9
-  return `(${id}, '${id % 2 ? 'bob' : 'ann'}', ${id}, ${due}, '${TITLES[id % TITLES.length]}')`
+  return `(${id}, '${id % 2 ? 'bob' : 'ann'}', ${id}, ${due}, '${TITLES[id % TITLES.length]}', '2027-01-01T00:${String(id).padStart(2, '0')}:00Z')`
 })
 
 const [tasks, few, limited] = [
@@ -171,6 +173,13 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
         }
       }
     }
+  })
+
+  it.runIf(engine === 'PostgreSQL')('has the newest rows without loading all', async () => {
+    const { collection, watch } = await open('ann', few())
+    const view = watch((from) => from.orderBy(({ task }) => task.created, 'desc').limit(2))
+    expect(ids(await view.toArrayWhenReady())).toEqual([58, 56])
+    expect(collection.size).toBeLessThan(8)
   })
 
   it('shares rows between subsets, within the filter of its query', async () => {

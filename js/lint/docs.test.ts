@@ -20,7 +20,7 @@ interface Card { readonly id: number; readonly title: string }
 /** Names that one example defines and later ones use. An example can shadow these globals. */
 const SHARED = `
 /// <reference types="vite/client" />
-import { createClient, defineChannel, defineEntity, defineMutation, defineQuery } from 'tidewire'
+import { createClient, defineChannel, defineEntity, defineMutation, defineQuery, type Filter, type Sort } from 'tidewire'
 const aClient = createClient({ url: '' })
 const aChat = defineChannel('chat.{room}').types<{ message: { text: string } }>()
 const aRoom = aClient.channel(aChat({ room: '' }))
@@ -28,8 +28,10 @@ const aBoard = defineQuery<{ board: number }, { id: number; title: string }>('bo
 const aRename = defineMutation<{ id: number; title: string }>('renameCard')
 const aFeed = defineQuery<{ order?: 'new' | 'top' }, { id: number; title: string }>('feed')
 const aCard = defineEntity<{ id: number; title: string }>('card')
+type IssueFilter = Filter<{ state: 'open' | 'started' | 'done'; assignee_id: string | null }, { labels: { id: number } }>
+const someIssues = defineQuery<{ project: number; filter?: IssueFilter; sort?: Sort<'priority' | 'due'> }, { id: number; title: string }>('issues')
 declare global {
-  const feed: typeof aFeed, cardRecord: typeof aCard
+  const feed: typeof aFeed, issues: typeof someIssues, cardRecord: typeof aCard
   const client: typeof aClient, chat: typeof aChat, room: typeof aRoom, board: typeof aBoard, renameCard: typeof aRename
 }
 `

@@ -29,6 +29,9 @@ export function ordersAsJavaScript({ type, collation = 'c' }: ColumnType, text: 
   return TEXT_TYPES.includes(type) && ['c', 'c.utf8'].includes(collation) && !dependsOnEncoding
 }
 
+/** Whether the values of a column are times in ISO 8601, which every locale sorts alike. */
+export const isTime = ({ type }: ColumnType): boolean => type === 'date' || type.startsWith('timestamp')
+
 /** Whether the database takes different texts for equal, such as `A` and `a`, or 1.0 and 1.00. */
 function hasLooseEquality({ type, collation = 'c' }: ColumnType): boolean {
   return ['numeric', 'opaque'].includes(type) || ['nocase', 'rtrim', 'custom'].includes(collation)
@@ -55,6 +58,8 @@ export function allOf(filters: readonly AnyFilter[]): AnyFilter {
 
 /** Joins filters with OR. */
 function anyOf(filters: readonly AnyFilter[]): AnyFilter {
+  // The server would leave such a filter out of an `or`.
+  if (filters.some((filter) => !Object.keys(filter).length)) return EVERYTHING
   const branches = filters.flatMap((filter) => {
     const { or, ...others } = filter
     return or && !Object.keys(others).length ? (or as AnyFilter[]) : [filter]

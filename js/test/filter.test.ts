@@ -77,7 +77,8 @@ it.each<[AnyRow, AnyRow]>([
   [{ filter: { due: {}, labels: {}, and: [{}, { and: [] }] } }, {}],
   [{ filter: { id: { in: [2, 1, 2] } } }, { filter: { id: { in: [1, 2] } } }],
   [{ filter: { labels: { none: { id: {} } } } }, { filter: { labels: { none: {} } } }],
-  [{ filter: { or: [{ id: {} }] } }, { filter: { or: [{}] } }],
+  [{ filter: { or: [{ id: {} }] } }, {}],
+  [{ filter: { or: [{}, { id: 1 }] } }, { filter: { or: [{ id: 1 }] } }],
   [
     { filter: { or: [] }, sort: ['b', 'a'], other: {} },
     { filter: { or: [] }, sort: ['b', 'a'], other: {} },

@@ -108,7 +108,8 @@ func eachMember(path string, raw json.RawMessage, read func(path, name string, r
 	return all, nil
 }
 
-// list returns the condition that joins a list of filters by AND or OR.
+// list returns the condition that joins a list of filters by AND or OR. It leaves out those that
+// test nothing, since they stand for the empty fields of a form, and would make an OR true.
 func (p *filterParser) list(path, operator string, raw json.RawMessage, in *filterable, level int) ([]string, error) {
 	var filters []json.RawMessage
 	if raw[0] != '[' || json.Unmarshal(raw, &filters) != nil {
@@ -127,15 +128,13 @@ func (p *filterParser) list(path, operator string, raw json.RawMessage, in *filt
 		// subscribe to each result only once.
 		if parts != nil {
 			branches = append(branches, "("+strings.Join(parts, " AND ")+")")
-		} else if operator == "OR" {
-			branches = append(branches, "TRUE")
 		}
 	}
 	switch {
-	case operator == "AND":
-		return branches, nil
-	case branches == nil:
+	case operator == "OR" && len(filters) == 0:
 		return []string{"FALSE"}, nil
+	case operator == "AND", branches == nil:
+		return branches, nil
 	}
 	return []string{"(" + strings.Join(branches, " OR ") + ")"}, nil
 }
@@ -221,7 +220,24 @@ func canonicalValue(p param, raw json.RawMessage) (json.RawMessage, error) {
 	case raw[0] == '[', raw[0] == '{':
 		return nil, errors.New("one value is expected; a list belongs after in or notIn")
 	}
-	return p.scalar(nil, raw)
+	value, err := p.scalar(nil, raw)
+	if example := exampleOf(p.typ); err != nil && example != "" {
+		return nil, fmt.Errorf("%w; give a value such as %s", err, example)
+	}
+	return value, err
+}
+
+// exampleOf returns a value of a type whose spelling is easy to get wrong, or "".
+func exampleOf(t row.Type) string {
+	switch t.Kind {
+	case row.Date:
+		return "2027-01-31"
+	case row.TimestampTZ:
+		return "2027-01-31T12:00:00Z"
+	case row.Enum:
+		return fmt.Sprintf("%.200s", strings.Join(t.Labels, ", "))
+	}
+	return ""
 }
 
 // canonicalSet returns a list sorted and without repeated values, so that equal sets share a

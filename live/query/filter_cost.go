@@ -6,10 +6,37 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/offered"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// rereadChoices implements [plans.Query.RereadChoices]. It compiles a form for each listed name.
+// choices implements [plans.Query.Choices].
+func (s splitter) choices() offered.Choices {
+	q := s.whole
+	sorts := map[string]any{}
+	for name, by := range q.offer.sort {
+		sorts[name] = q.ordering(totalOrder(q.Table, []row.OrderKey{by.key}))
+	}
+	return offered.Choices{Columns: q.filterColumns(), Sorts: sorts, Rereads: s.rereadChoices}
+}
+
+func (q *Query) filterColumns() (all []offered.Column) {
+	add := func(include string, f *filterable) {
+		for _, name := range slices.Sorted(maps.Keys(f.columns)) {
+			column := f.columns[name].Column
+			all = append(all, offered.Column{Column: column, Include: include, Described: columnOf(column.Type)})
+		}
+	}
+	if own := q.offer.filter; own != nil {
+		add("", own)
+		for _, name := range slices.Sorted(maps.Keys(own.includes)) {
+			add(name, &own.includes[name].filterable)
+		}
+	}
+	return all
+}
+
+// rereadChoices implements [offered.Choices.Rereads].
 func (s splitter) rereadChoices() (choices []string) {
 	q := s.whole
 	if q.Class == Rerun { // No choice makes that worse.
@@ -27,7 +54,7 @@ func (s splitter) rereadChoices() (choices []string) {
 		}
 		return rereads
 	}
-	for _, c := range q.FilterColumns() {
+	for _, c := range q.filterColumns() {
 		name := strings.TrimPrefix(c.Include+"."+c.Column.Name, ".")
 		test := func(choice, format string) bool { return try(choice+name, q.formTesting(c, format), c.Include != "") }
 		switch {
@@ -46,7 +73,7 @@ func (s splitter) rereadChoices() (choices []string) {
 }
 
 // formTesting returns the window of a filter that has one test, in the format of its operator.
-func (q *Query) formTesting(c FilterColumn, format string) Window {
+func (q *Query) formTesting(c offered.Column, format string) Window {
 	const value = "$" + filterPrefix + "v1"
 	own := q.offer.filter
 	if c.Include == "" {

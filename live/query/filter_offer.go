@@ -39,39 +39,6 @@ type sortColumn struct {
 	sql string       // names it in an order
 }
 
-// FilterColumn is a column that the input filter may test.
-type FilterColumn struct {
-	// Include is the name of the include whose rows have the column. It is empty for a column of
-	// the query's own table.
-	Include string
-	Column  row.Column
-}
-
-// FilterColumns returns the columns of [Definition.Filter], by include and name.
-func (q *Query) FilterColumns() (all []FilterColumn) {
-	add := func(include string, f *filterable) {
-		for _, name := range slices.Sorted(maps.Keys(f.columns)) {
-			all = append(all, FilterColumn{include, f.columns[name].Column})
-		}
-	}
-	if own := q.offer.filter; own != nil {
-		add("", own)
-		for _, name := range slices.Sorted(maps.Keys(own.includes)) {
-			add(name, &own.includes[name].filterable)
-		}
-	}
-	return all
-}
-
-// SortOrderings returns, for each name of [Definition.Sort], the order that ascends by it.
-func (q *Query) SortOrderings() map[string]*Ordering {
-	all := map[string]*Ordering{}
-	for name, by := range q.offer.sort {
-		all[name] = q.ordering(totalOrder(q.Table, []row.OrderKey{by.key}))
-	}
-	return all
-}
-
 // planOffer checks the names of Filter and Sort. A filter tests the rows of a table, of which
 // clients may learn the shown columns.
 func (c *compiler) planOffer(rows *row.Table, shown []string) (err error) {
@@ -120,7 +87,7 @@ func (c *compiler) offerFilter(name string, rows *row.Table, shown []string) err
 	case !isQualified:
 		return fmt.Errorf("write %s.column", include)
 	case declared.Limit != 0 || declared.Order != "":
-		return fmt.Errorf("include %s has a limit or an order, so it may not show all rows that a filter would test", include)
+		return fmt.Errorf("include %s has a limit or an order, so it may not show all rows that a filter would test: remove these from it", include)
 	case include == "and" || include == "or":
 		return errors.New("and and or are operators of a filter")
 	}

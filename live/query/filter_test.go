@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/db/rulecost"
+	"github.com/tidewire/tidewire/internal/db/offered"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -128,7 +128,7 @@ func TestInvalidFiltersAndSortsNameTheirPath(t *testing.T) {
 		`"filter":{"state":{"in":"a"}}`:                                   "filter.state.in: a list is expected",
 		`"filter":{"state":{"in":["a",null]}}`:                            "filter.state.in: null can only stand alone",
 		`"filter":{"due":{"lt":null}}`:                                    "filter.due.lt: null can only stand alone",
-		`"filter":{"due":"soon"}`:                                         "filter.due: ",
+		`"filter":{"due":"soon"}`:                                         "such as 2027-01-31",
 		`"filter":{"priority":{"gt":"high"}}`:                             "filter.priority.gt: ",
 		`"filter":{"priority":{"contains":"1"}}`:                          "filter.priority.contains: the column is int, and contains needs text",
 		`"filter":{"title":"a\u0000"}`:                                    "filter.title: ",
@@ -160,11 +160,11 @@ func TestEqualFiltersHaveOneInput(t *testing.T) {
 	t.Parallel()
 	seen := map[query.Input]string{}
 	for _, equal := range [][]string{
-		{`"limit":1`, `"filter":null,"sort":null`, `"filter":{},"sort":[]`, `"filter":{"state":{},"and":[{}]}`},
+		{`"limit":1`, `"filter":null,"sort":null`, `"filter":{},"sort":[]`, `"filter":{"state":{},"and":[{}],"or":[{},{"due":{}}]}`},
 		{`"filter":{"state":{"in":["a","b"]},"done":true}`, `"filter":{ "done": true, "state": {"in": ["b", "a", "b"]} }`},
 		{`"filter":{"state":"a"}`},
 		{`"filter":{"and":[{"state":"a"}]}`, `"filter":{"and":[{},{"state":"a"}]}`},
-		{`"filter":{"or":[{"state":"a"}]}`},
+		{`"filter":{"or":[{"state":"a"}]}`, `"filter":{"or":[{},{"state":"a"}]}`},
 		{`"filter":{"title":"a"}`},
 		{`"filter":{"state":{"not":"a"}}`},
 		{`"sort":["due"]`},
@@ -193,8 +193,8 @@ func TestChoicesThatNeedTheDatabaseAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := "[contains on state contains on title contains on labels.name sorting by count sorting by title]"
-	if got := fmt.Sprint(rulecost.OfChoices(q)); got != want {
-		t.Errorf("OfChoices = %s, want %s", got, want)
+	if got := fmt.Sprint(offered.By(q).Rereads()); got != want {
+		t.Errorf("Rereads = %s, want %s", got, want)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/offered"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -109,9 +110,12 @@ func TestFiltersAndSortsOfTheSharedVectors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		template := filterTemplate{Filter: map[string]query.PredicateColumn{}, Sort: q.SortOrderings()}
-		for _, c := range q.FilterColumns() {
-			template.Filter[c.Column.Name] = c.Described()
+		template := filterTemplate{Filter: map[string]query.PredicateColumn{}, Sort: map[string]*query.Ordering{}}
+		for name, order := range offered.By(q).Sorts {
+			template.Sort[name] = order.(*query.Ordering)
+		}
+		for _, c := range offered.By(q).Columns {
+			template.Filter[c.Column.Name] = c.Described.(query.PredicateColumn)
 		}
 		if !reflect.DeepEqual(template, vectors.Templates[engine.String()]) {
 			described, _ := json.Marshal(template)

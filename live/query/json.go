@@ -65,7 +65,7 @@ type PredicateNode struct {
 	// Search describes an expression that is a text search, unless it is negated.
 	Search *PredicateSearch `json:"search,omitempty"`
 
-	// Only [Query.MarkedPredicate] sets the fields below.
+	// Only the shape that an engine serves has the fields below.
 
 	// Rule means that the test comes from the entity's rule, which holds in all of its queries.
 	Rule bool `json:"rule,omitempty"`
@@ -101,9 +101,6 @@ func columnOf(t row.Type) PredicateColumn {
 	}
 	return out
 }
-
-// Described returns the column as a predicate that tests it describes it.
-func (c FilterColumn) Described() PredicateColumn { return columnOf(c.Column.Type) }
 
 // Predicate returns the predicate for clients. It joins the conditions of the query, of its Visible
 // and of its entity.

@@ -78,14 +78,7 @@ var (
 type reporter[T any] interface {
 	*T
 	RuleCost() Report
-	ChoiceCost() []string
 }
 
 // Of returns the report of a *query.Query. It compiles the query again, but asks no database.
 func Of[T any, P reporter[T]](q attach.Holder[T]) Report { return P(attach.Of(q)).RuleCost() }
-
-// OfChoices names the filters and sorts that make a result of a *query.Query re-run, such as
-// "sorting by title". It compiles like [Of].
-func OfChoices[T any, P reporter[T]](q attach.Holder[T]) []string {
-	return P(attach.Of(q)).ChoiceCost()
-}

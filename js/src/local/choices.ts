@@ -93,8 +93,10 @@ class FilterReader {
 
   #list(op: 'and' | 'or', filters: unknown, level: number): PredicateNode[] {
     if (!Array.isArray(filters) || filters.length > MAX_TESTS) return this.#giveUp()
-    const branches = filters.map((filter) => this._read(filter, level + 1))
-    return op === 'and' ? branches.flat() : [{ op, args: branches.map((args) => ({ op: 'and', args })) }]
+    // A filter that tests nothing is left out. Only an empty `or` matches no row.
+    const branches = filters.map((filter) => this._read(filter, level + 1)).filter((tests) => tests.length)
+    if (op === 'and' || (filters.length && !branches.length)) return branches.flat()
+    return [{ op, args: branches.map((args) => ({ op: 'and', args })) }]
   }
 
   #column(name: string, tests: unknown): PredicateNode[] {

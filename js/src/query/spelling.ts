@@ -32,9 +32,8 @@ function spellMember(name: string, value: unknown): unknown {
     const tests = mapMembers(value, spellTest)
     return isEmpty(tests) ? undefined : tests
   }
-  if (!Array.isArray(value)) return value
+  if (!Array.isArray(value) || (name === 'or' && !value.length)) return value
   const filters = value.map((filter) => mapMembers(filter, spellMember))
-  if (name === 'or') return filters
   const testing = filters.filter((filter) => !isEmpty(filter))
   return testing.length ? testing : undefined
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/db/offered"
 	"github.com/tidewire/tidewire/internal/db/rulecost"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -74,8 +75,11 @@ type Query[Q any] struct {
 	Prove func() *Proved[Q]
 	// Cost reports on the form that Split or Prove gives the query.
 	Cost func() rulecost.Report
-	// RereadChoices names the filters and sorts that memory cannot keep current.
-	RereadChoices func() []string
+	// Choices describes what clients may filter and sort by.
+	Choices func() offered.Choices
+	// MarkedPredicate returns the *query.Predicate of a served shape, given the declared query of a
+	// form and the prefix for the IDs of its subqueries.
+	MarkedPredicate func(declared *Q, prefix string) any
 	// CountedRows is set for a query with values. It returns nil unless one of them is a count(*)
 	// that clients can follow.
 	CountedRows func() *CountedRows[Q]
@@ -159,8 +163,8 @@ type RuleInput struct {
 // RuleCost serves [rulecost.Of].
 func (q *Query[Q]) RuleCost() rulecost.Report { return q.Cost() }
 
-// ChoiceCost serves [rulecost.OfChoices].
-func (q *Query[Q]) ChoiceCost() []string { return q.RereadChoices() }
+// Offered serves [offered.By].
+func (q *Query[Q]) Offered() offered.Choices { return q.Choices() }
 
 // Field is a member of a row as a JSON object. One of Column and Include is a position, and the
 // other is negative.

@@ -61,7 +61,7 @@ func sqlLiteral(v any) string {
 
 // filter returns a filter over the columns of the row that has an alias.
 func (m *filterMaker) filter(alias string, columns []string, level int) (object, string) {
-	filter, conditions := object{}, []string{"TRUE"}
+	filter, conditions := object{}, []string{}
 	for range pick(m.Rand, 0, 1, 1, 1, 2, 2) {
 		name, value, sql := m.member(alias, columns, level)
 		if _, taken := filter[name]; !taken && name != "" {
@@ -69,20 +69,35 @@ func (m *filterMaker) filter(alias string, columns []string, level int) (object,
 			conditions = append(conditions, sql)
 		}
 	}
-	return filter, "(" + strings.Join(conditions, " AND ") + ")"
+	return filter, joinTests(conditions, "AND")
+}
+
+// noTest is the SQL of a filter that tests nothing.
+const noTest = "TRUE"
+
+// joinTests joins those of some conditions that test something.
+func joinTests(conditions []string, operator string) string {
+	conditions = slices.DeleteFunc(conditions, func(sql string) bool { return sql == noTest })
+	if len(conditions) == 0 {
+		return noTest
+	}
+	return "(" + strings.Join(conditions, " "+operator+" ") + ")"
 }
 
 func (m *filterMaker) member(alias string, columns []string, level int) (name string, value any, sql string) {
 	switch kind := m.IntN(8); {
 	case kind < 2 && level < 3:
 		name = pick(m.Rand, "or", "or", "and")
-		filters, conditions := []object{}, []string{fmt.Sprint(name == "and")}
+		filters, conditions := []object{}, []string{}
 		for range pick(m.Rand, 0, 2, 2, 2, 3) {
 			filter, sql := m.filter(alias, columns, level+1)
 			filters = append(filters, filter)
 			conditions = append(conditions, sql)
 		}
-		return name, filters, "(" + strings.Join(conditions, " "+name+" ") + ")"
+		if name == "or" && len(filters) == 0 {
+			return name, filters, "FALSE"
+		}
+		return name, filters, joinTests(conditions, name)
 	case kind < 4 && level < 3 && alias == "i" && m.related > 0:
 		m.related--
 		include, quantifier := pick(m.Rand, relatedOracles...), pick(m.Rand, "some", "some", "none")

@@ -8,17 +8,14 @@ import (
 	"sync"
 
 	"github.com/tidewire/tidewire/internal/db/advise"
+	"github.com/tidewire/tidewire/internal/db/offered"
 	"github.com/tidewire/tidewire/internal/db/rls"
-	"github.com/tidewire/tidewire/internal/db/rulecost"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-const (
-	codeReread       = "QUERY_REREAD"
-	codeChoiceReread = "FILTER_REREAD"
-)
+const codeReread = "QUERY_REREAD"
 
 func (x *examination) queries(ctx context.Context) {
 	advisor := advise.New(x.db)
@@ -43,6 +40,9 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 		for _, line := range advise.Plan(q) {
 			x.detail("%s", line)
 		}
+		if choices := offered.By(q).Rereads(); choices != nil {
+			x.detail("re-run if it uses %s", strings.Join(choices, "; "))
+		}
 	}
 	for _, n := range q.AllNested() {
 		if n.Ambiguous {
@@ -58,11 +58,6 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 		x.warn(codeReread, name,
 			fmt.Sprintf("query %q is re-read on changes, not updated in memory: %s", name, q.Reason),
 			"if its table changes often, rewrite that part; see docs/reference/query-language.md")
-	}
-	if choices := rulecost.OfChoices(q); choices != nil {
-		x.hint(codeChoiceReread, name,
-			fmt.Sprintf("query %q: a result is re-read on changes, not updated in memory, if it uses %s", name, strings.Join(choices, "; ")),
-			"if its table changes often and many users choose these, take them out of filter and sort; see docs/guides/filters.md")
 	}
 	found, err := advisor.Check(ctx, q)
 	if err != nil {

@@ -4,16 +4,17 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/offered"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // choiceFields returns the members filter and sort of a query's input, if it declares them.
 func (t *typeModel) choiceFields(q *query.Query) (members []string) {
-	if len(q.FilterColumns()) > 0 {
+	if len(offered.By(q).Columns) > 0 {
 		members = append(members, "filter?: "+t.filterType(q))
 	}
-	if names := slices.Sorted(maps.Keys(q.SortOrderings())); len(names) > 0 {
+	if names := slices.Sorted(maps.Keys(offered.By(q).Sorts)); len(names) > 0 {
 		members = append(members, "sort?: "+t.packageType("Sort")+"<"+TypeOf(row.Type{Kind: row.Enum, Labels: names})+">")
 	}
 	return members
@@ -32,14 +33,14 @@ func reservedInputs(q *query.Query) (names []string) {
 
 // ownFilterColumns returns the listed columns that are not those of an include. It returns nil if
 // the query declares no filter.
-func ownFilterColumns(q *query.Query) map[string]query.PredicateColumn {
+func ownFilterColumns(q *query.Query) map[string]any {
 	if len(q.Definition.Filter) == 0 {
 		return nil
 	}
-	columns := map[string]query.PredicateColumn{}
-	for _, c := range q.FilterColumns() {
+	columns := map[string]any{}
+	for _, c := range offered.By(q).Columns {
 		if c.Include == "" {
-			columns[c.Column.Name] = c.Described()
+			columns[c.Column.Name] = c.Described
 		}
 	}
 	return columns
@@ -48,7 +49,7 @@ func ownFilterColumns(q *query.Query) map[string]query.PredicateColumn {
 // filterType returns the type of the input filter.
 func (t *typeModel) filterType(q *query.Query) string {
 	columns := map[string][]string{} // by include
-	for _, c := range q.FilterColumns() {
+	for _, c := range offered.By(q).Columns {
 		columns[c.Include] = append(columns[c.Include], t.filterField(entityOf(q, c.Include), c.Column))
 	}
 	arguments := objectOf(columns[""])

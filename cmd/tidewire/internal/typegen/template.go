@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/offered"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -15,9 +16,9 @@ type template struct {
 	Defaults map[string]json.RawMessage `json:"defaults,omitempty"`
 	Orders   map[string]*query.Ordering `json:"orders,omitempty"`
 	// Filter has the query's own columns that a filter may test. It is nil without that key.
-	Filter map[string]query.PredicateColumn `json:"filter,omitzero"`
+	Filter map[string]any `json:"filter,omitzero"`
 	// Sort has the ascending order for each name that a sort may use.
-	Sort map[string]*query.Ordering `json:"sort,omitempty"`
+	Sort map[string]any `json:"sort,omitempty"`
 	// Shape is nil if the definition has it as an option of its own.
 	Shape *live.Shape `json:"shape,omitempty"`
 }
@@ -36,7 +37,7 @@ func templateOf(q *query.Query, c config.Query, hasShape bool) *template {
 		}
 	}
 	t.Filter = ownFilterColumns(q)
-	t.Sort = q.SortOrderings()
+	t.Sort = offered.By(q).Sorts
 	if !hasShape {
 		t.Shape = &shape
 	}
