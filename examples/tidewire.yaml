@@ -175,6 +175,8 @@ queries: []
 #    where: created_at > $now - interval '7 days'
 #    every: 1m # makes $now the server's clock
 #    orders: {new: created_at DESC, title: title} # the client chooses one
+#    filter: [title, position] # what the client may test
+#    sort: [position, created_at] # and sort by
 #    page: {size: 50, max: 800}
 #    include: {subtasks: {count: card, by: parent_id}}
 #    guard: public
