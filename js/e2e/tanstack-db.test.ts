@@ -177,7 +177,8 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
 
   it.runIf(engine === 'PostgreSQL')('has the newest rows without loading all', async () => {
     const { collection, watch } = await open('ann', few())
-    const view = watch((from) => from.orderBy(({ task }) => task.created, 'desc').limit(2))
+    const newest = { direction: 'desc', stringSort: 'lexical' } as const
+    const view = watch((from) => from.orderBy(({ task }) => task.created, newest).limit(2))
     expect(ids(await view.toArrayWhenReady())).toEqual([58, 56])
     expect(collection.size).toBeLessThan(8)
   })
@@ -241,7 +242,7 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     const view = watch((from) => from.orderBy(({ task }) => task.pos, 'desc').limit(2))
     await view.preload()
     for (let id = 100; id < 120; id++) {
-      await app.sql(`INSERT INTO tasks VALUES (${id}, 'ann', ${id}, NULL, 'new')`)
+      await app.sql(`INSERT INTO tasks (id, owner, pos, title) VALUES (${id}, 'ann', ${id}, 'new')`)
       await eventually(() => ids(view.toArray)[0]).toBe(id)
     }
     await view.utils.setWindow({ offset: 0, limit: 6 })

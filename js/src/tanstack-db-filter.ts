@@ -29,9 +29,6 @@ export function ordersAsJavaScript({ type, collation = 'c' }: ColumnType, text: 
   return TEXT_TYPES.includes(type) && ['c', 'c.utf8'].includes(collation) && !dependsOnEncoding
 }
 
-/** Whether the values of a column are times in ISO 8601, which every locale sorts alike. */
-export const isTime = ({ type }: ColumnType): boolean => type === 'date' || type.startsWith('timestamp')
-
 /** Whether the database takes different texts for equal, such as `A` and `a`, or 1.0 and 1.00. */
 function hasLooseEquality({ type, collation = 'c' }: ColumnType): boolean {
   return ['numeric', 'opaque'].includes(type) || ['nocase', 'rtrim', 'custom'].includes(collation)

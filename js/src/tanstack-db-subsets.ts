@@ -17,7 +17,7 @@ import type { AnyRow, QueryRef } from './held/definitions.js'
 import type { ColumnType } from './match/value.js'
 import type { SharedQuery } from './query/query.js'
 import type { Shape } from './socket/frames.js'
-import { type AnyFilter, allOf, columnOf, isTime, ordersAsJavaScript, Translation } from './tanstack-db-filter.js'
+import { type AnyFilter, allOf, columnOf, ordersAsJavaScript, Translation } from './tanstack-db-filter.js'
 
 /** The inputs of a query that a subset sets. */
 interface Choices {
@@ -144,8 +144,8 @@ class Attempt {
     }
     const values = window.rows.map((row) => row[column])
     const type = this.#source.types.get(column)
-    const sortsByCode = !!type && (stringSort === 'lexical' || isTime(type))
-    const keepsPlace = (value: unknown) => typeof value !== 'string' || (sortsByCode && ordersAsJavaScript(type, value))
+    const keepsPlace = (value: unknown) =>
+      typeof value !== 'string' || (stringSort === 'lexical' && !!type && ordersAsJavaScript(type, value))
     if (!values.every(keepsPlace)) this.#loadAll(filter)
     else if (values.length < count) throw this.#tooLarge(filter, window)
     else if (values[count - 1] === values.at(-1)) this.#loadAll(having(values.at(-1)))
@@ -185,7 +185,8 @@ class Attempt {
     const bound = shape.page ? `page.max (${shape.page.max})` : `limit (${shape.limit})`
     return new Error(
       `tidewire: query "${this.queries[0]?.name}": TanStack DB needs more rows for the filter ` +
-        `${JSON.stringify(filter)} than the query's ${bound} allows; narrow its where, or raise that bound`,
+        `${JSON.stringify(filter)} than the query's ${bound} allows; narrow its where, or raise that bound. ` +
+        `To load only the first rows by a time or a text, order with stringSort: 'lexical'`,
     )
   }
 }
