@@ -130,9 +130,9 @@ func riskOfJob(en *Entry, j job, touches []touch) risk {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	switch {
-	case expiresWhileHeld(en), j.mayUncount():
+	case expiresWhileHeld(en):
 	case j.hit.kind == hitCounted:
-		return risk{}
+		return j.riskOfAnswers(en.plan.rules.subject())
 	case j.tx != nil && !j.merged:
 		return riskOfCommitLocked(en, j, touches)
 	case en.late.missed != nil:

@@ -3,9 +3,11 @@ package live
 import (
 	"slices"
 
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/choice"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // This file has what a worker does for totals whose rule has proofs. Their [counter] only says
@@ -31,6 +33,23 @@ func (j *job) mayUncount() bool {
 	return slices.ContainsFunc(j.answers(), func(a *choice.Answer) bool {
 		return !isPending(a) && slices.ContainsFunc(a.Deltas, mayRevoke)
 	})
+}
+
+// riskOfAnswers returns the access that a job with ready answers may take away. A row that has only
+// moved, such as a task to another project, revokes nothing from a client that has a [witness].
+func (j *job) riskOfAnswers(counted *row.Table) (all risk) {
+	for _, a := range j.answers() {
+		for _, d := range a.Deltas {
+			switch {
+			case !d.MayRevoke:
+			case d.SameProofs && d.New.Row != nil:
+				all.add(risk{moved: []feed.Change{{Table: counted, Op: feed.Update, New: d.New.Row}}})
+			default:
+				return risk{scope: anyRow}
+			}
+		}
+	}
+	return all
 }
 
 // decideCounted is [aggregated.decide] for a job with answers.

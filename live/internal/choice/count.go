@@ -219,7 +219,7 @@ func (c *Count) deltasOf(changes, later []logged, after *past) (deltas []*Delta)
 	before := newPast(&c.proofs, slices.Concat(changes, later))
 	for key, r := range latest {
 		old, now := before.counted(key, r), after.counted(key, r)
-		d := &Delta{Old: c.versionIn(before, old), New: c.versionIn(after, now)}
+		d := &Delta{Old: c.versionIn(before, old), New: c.versionIn(after, now), SameProofs: !changesProofs}
 		d.MayRevoke = old != nil && now != nil && (changesProofs || c.counter.changesRule(old, now))
 		deltas = append(deltas, d)
 	}

@@ -82,6 +82,8 @@ type Delta struct {
 	// MayRevoke means that the row still exists, and that something which its rule reads has
 	// changed.
 	MayRevoke bool
+	// SameProofs means that no row of a proof has changed, so only the row's own columns can revoke.
+	SameProofs bool
 }
 
 // Version is a row with its proofs. Row is nil if it does not exist, or no total can count it.
