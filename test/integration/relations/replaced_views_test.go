@@ -2,6 +2,7 @@ package relations_test
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -44,8 +45,12 @@ func TestUnchangedViewCausesNoReads(t *testing.T) {
 		counting := &countedAnalyses{Database: db.Database}
 		e := &engine{t: t, Engine: run(t, live.Options{Database: counting, Audit: time.Millisecond})}
 		e.want(must(e.try(query.Definition{SQL: "SELECT id FROM shown"}, "")), "1")
-		reads, analyses := e.Queries()[0].Reads, counting.analyses.Load()
-		testenv.Eventually(t, "more analyses", func() bool { return counting.analyses.Load() > 4*analyses })
+		reads := e.Queries()[0].Reads
+		for i := range 4 { // Each migration makes the engine look at the view again.
+			analyses := counting.analyses.Load()
+			db.exec(fmt.Sprintf("CREATE TABLE other%d (id integer PRIMARY KEY)", i))
+			testenv.Eventually(t, "another analysis", func() bool { return counting.analyses.Load() > analyses })
+		}
 		if got := e.Queries()[0].Reads; got != reads {
 			t.Errorf("%d reads, want %d", got, reads)
 		}
