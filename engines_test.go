@@ -47,9 +47,12 @@ var otherEngineTests = map[string]int{
 	"cmd/tidewire/internal/server/database.go": 2, // the table of adapters
 }
 
+// engineNames are the constants of [row.Engine].
+var engineNames = []string{"PostgreSQL", "SQLite"}
+
 func namesEngine(e ast.Expr) bool {
 	s, ok := e.(*ast.SelectorExpr)
-	return ok && fmt.Sprint(s.X) == "row" && (s.Sel.Name == "PostgreSQL" || s.Sel.Name == "SQLite")
+	return ok && fmt.Sprint(s.X) == "row" && slices.Contains(engineNames, s.Sel.Name)
 }
 
 // rejectsEngine reports whether a clause is a default that calls sqldialect.Unknown, or the query

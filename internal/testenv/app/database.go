@@ -59,10 +59,14 @@ type Database struct {
 // NewDatabase returns an empty database.
 func NewDatabase(t testing.TB, kind Kind) *Database {
 	t.Helper()
-	if kind == Postgres {
+	switch kind {
+	case Postgres:
 		return PostgresAt(t, testenv.Postgres(t))
+	case SQLite:
+		return SQLiteAt(t, filepath.Join(t.TempDir(), "app.db"))
 	}
-	return SQLiteAt(t, filepath.Join(t.TempDir(), "app.db"))
+	t.Fatalf("no test database of the kind %q", kind)
+	return nil
 }
 
 // PostgresAt returns the database at a URL, such as that of a [testenv.Server].

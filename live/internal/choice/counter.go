@@ -82,7 +82,7 @@ type Delta struct {
 	// MayRevoke means that the row still exists, and that something which its rule reads has
 	// changed.
 	MayRevoke bool
-	// SameProofs means that no row of a proof has changed, so only the row's own columns can revoke.
+	// SameProofs means that no row of a proof has changed, so only its own columns can revoke.
 	SameProofs bool
 }
 
