@@ -8,7 +8,11 @@ import (
 
 func TestDoctorAdvisesOnFiltersAndSorts(t *testing.T) {
 	t.Parallel()
-	db := newAppDB(t, testenv.Postgres(t), `CREATE TABLE issues (id int PRIMARY KEY, project int, due date, title text COLLATE "und-x-icu", cost int)`)
+	db := newAppDB(t, testenv.Postgres(t), `CREATE TABLE issues (id int PRIMARY KEY, project int, due date, title text, cost int)`)
+	if db.sql("SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu'") == "0" {
+		t.Skip("this PostgreSQL was built without ICU")
+	}
+	db.sql(`ALTER TABLE issues ALTER title TYPE text COLLATE "und-x-icu"`)
 	declare := func(keys string) string {
 		return "entities: [{name: issue, from: issues, hide: [cost]}]\n" +
 			"queries: [{name: table, entity: issue, where: project = $p, limit: 9, guard: public, " + keys + "}]"
