@@ -40,6 +40,8 @@ type rowChecks struct {
 }
 
 func (c *rowChecks) Configure(limit int, changed func(rowcheck.Check)) {
+	c.mu.Lock() // A running engine already looks for lingering checks.
+	defer c.mu.Unlock()
 	c.pool = newPool(limit)
 	c.changed = changed
 }
