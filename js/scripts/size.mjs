@@ -9,8 +9,8 @@ const RECORD = new URL('sizes.json', import.meta.url)
 const sizes = JSON.parse(readFileSync(RECORD, 'utf8'))
 
 const budgets = [
-  { name: 'client', entries: ['index'], kilobytes: 28 },
-  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 71 },
+  { name: 'client', entries: ['index'], kilobytes: 29 },
+  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 73 },
   { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 14 },
 ]
 

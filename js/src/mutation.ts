@@ -62,6 +62,7 @@ export function defineMutation<Input = Readonly<Record<string, unknown>>, Result
   mutation: string,
   options: MutationOptions<Input, Result> = {},
 ): ValidatingMutation<Input, Result, Entities> {
+  if (options.once && !options.send) throw new TypeError(`tidewire: mutation "${mutation}" has once, but no send`)
   register({ mutation, options: options as AnyOptions })
   const _write: MutationRef['_write'] = (client, { input }) =>
     writeDirectly(client, mutation, input, options as AnyOptions)

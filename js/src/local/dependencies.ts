@@ -33,6 +33,11 @@ export class Dependencies {
     return { needs: [...needs], creates }
   }
 
+  /** Whether a pending write creates the record with a temporary key. */
+  _isPending(id: string): boolean {
+    return this.#pending.has(id)
+  }
+
   /** A query's input with real keys, or undefined while it still has a temporary one. */
   _resolve(input: unknown): unknown {
     const resolved = renamed(input, this.#store._keyOf)

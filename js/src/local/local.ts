@@ -24,6 +24,7 @@ import { FirstResults } from './first-results.js'
 import { type Author, Identity } from './identity.js'
 import { Keeper } from './keeper.js'
 import { lookalikesOf } from './lookalikes.js'
+import { OnceWrites } from './once.js'
 import { Overlay } from './overlay.js'
 import { Persistence } from './persistence.js'
 import { ProvisionalAnswers } from './provisional.js'
@@ -61,6 +62,7 @@ class LocalClient implements Local {
   readonly #dependencies: Dependencies
   readonly #sender: Sender
   readonly #queue: Queue
+  readonly #once: OnceWrites
   readonly #undo: UndoStack
   readonly #records: Records
   readonly #keeper: Keeper | undefined
@@ -115,6 +117,7 @@ class LocalClient implements Local {
     this.#dependencies = new Dependencies(this._store)
     this.#sender = new Sender(client, this.#definitions, this.#identity)
     this.#queue = new Queue(client, this.#overlay, this.#conflicts)
+    this.#once = new OnceWrites(client, this.#overlay, this.#queue, this.#dependencies, this.#prepare.bind(this))
     this.#undo = new UndoStack(this._store, this.#queue)
     this.#records = new Records(client, this.#overlay)
     this._outbox = {
@@ -159,7 +162,8 @@ class LocalClient implements Local {
     }, correct)
     this.#persistence._store()
     this.#answers._sync(queries, this.#offline, this.#opening)
-    this.#dependencies._sync(this._outbox.getSnapshot().pending, queries)
+    this.#dependencies._sync(this.#queue._writes, queries)
+    this.#once._sync()
     this.#records._notify()
     for (const check of this.#reads) this.#client._hub._tell(check)
   }
@@ -242,6 +246,7 @@ class LocalClient implements Local {
   }
 
   #write(name: string, input: unknown, options: AnyOptions): Writing {
+    if (options.once) return this.#once._write(name, input, options)
     const { _person, _stopped } = this.#client._link._connection
     const ticket = new Ticket(_person)
     try {
@@ -249,9 +254,7 @@ class LocalClient implements Local {
       requireValid(name, input, options)
       this.#assume()
       this.#identity._request()
-      const update = this.#prepare(name, input, options)
-      this.#undo._push(options, update, ticket)
-      this.#queue._add(update, ticket)
+      this.#queue._add(this.#prepare(name, input, options, ticket), ticket)
       this.#notify()
     } catch (error) {
       ticket._fail(error)
@@ -266,12 +269,15 @@ class LocalClient implements Local {
     )
   }
 
-  /** Runs a new write's optimistic update, and derives from it what is stored. */
-  #prepare(name: string, given: unknown, options: AnyOptions): Update {
+  /** Runs a new write's optimistic update, and derives from it what is stored and undone. */
+  #prepare(name: string, given: unknown, options: AnyOptions, ticket: Ticket): Update {
     const copy = renamed(copyInput(given), this._store._keyOf)
     const input = options.write ? keyed(options.write, copy as Columns) : copy
     const definition = this.#definitions._versionOf(options)
-    const update = this.#overlay._predict({ name, input, at: Date.now(), definition })
+    const update = this.#overlay._predict(
+      { name, input, at: Date.now(), definition },
+      options.once ? options : undefined,
+    )
     checked(name, this._store, update)
     const own = { ...update, _touched: withoutSiblings(options, update._touched) }
     const lookalikes = lookalikesOf(this._store, update)
@@ -291,6 +297,7 @@ class LocalClient implements Local {
       ...(replaces && { merge: `${name} ${record}` }),
       ...(options.send && { custom: true }),
     }
+    this.#undo._push(options, update, ticket)
     return update
   }
 
@@ -321,6 +328,7 @@ class LocalClient implements Local {
     onLeave(() => {
       if (!this.#queue._hasUnassigned) return
       this.#assume(true)
+      this.#queue._release({ all: true })
       // A page has no time for its storage, but an application in the background does.
       if (!IS_NATIVE) this.#queue._outbox?.leave()
     })
@@ -381,6 +389,7 @@ class LocalClient implements Local {
 
   #clearView(): void {
     this.#undo._clear()
+    this.#queue._dropUnqueued()
     this.#keeper?._clear()
     this.#corrections._clear()
     this.#overlay._clear()

@@ -9,6 +9,7 @@ import { createReach, type Reach } from '../write/reach.js'
 import type { Answer, AnsweredRecord } from '../write/request.js'
 import { TEMPORARY } from '../write/temporary.js'
 import type { Columns, RecordRef, Tx } from '../write/tx.js'
+import type { AnyOptions } from '../write/types.js'
 import type { Unnamed } from './arrivals.js'
 import type { Definitions } from './definitions.js'
 import { lookalikesOf, unnamedRecords } from './lookalikes.js'
@@ -73,15 +74,17 @@ export class Overlay {
   }
 
   /** Makes the update of a write, without showing it. */
-  _predict(write: Update['_write']): Update {
-    const update: Update = { _write: write, _at: write.at, _touched: new Map(), _marks: this.#marksPending, _run() {} }
+  _predict(write: Update['_write'], _options?: AnyOptions): Update {
+    const _marks = this.#marksPending
+    const update: Update = { _write: write, _options, _at: write.at, _touched: new Map(), _marks, _run() {} }
     this.#define(update)
     return update
   }
 
   /** Makes an update run the present definition of its write. */
   #define(update: Update): void {
-    const { input, options } = this.#definitions._shown(update._write)
+    const { _write: made, _options: given } = update
+    const { input, options } = given ? { input: made.input, options: given } : this.#definitions._shown(made)
     const { local, _extends } = options
     const { write, steps } = local && !_extends ? {} : options
     // A function may already update the table's other entities, and an amount must count once.
@@ -220,8 +223,10 @@ export class Overlay {
     const updates = [...this._updates.values()]
     const pending = updates.filter(({ _question }) => _question === undefined)
     this.#nameFound(pending)
+    // An existing endpoint may return no key, so the rows of `once` are still told by their values.
+    const inserting = updates.filter(({ _question, _options }) => _question === undefined || _options)
     this._store._replay([...this.#newRows._neededBy(updates), ...updates], () =>
-      pending.filter((update) => inserts(update)).flatMap((update) => this.#unnamed(update)),
+      inserting.filter((update) => inserts(update)).flatMap((update) => this.#unnamed(update)),
     )
     this._lookups._plan()
     this.#byRecord.clear()

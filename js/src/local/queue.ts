@@ -4,6 +4,7 @@ import { createStore, type Store } from '../held/observable.js'
 import type { Connection } from '../socket/connection.js'
 import { sameIdentity } from '../socket/identity.js'
 import type { Answer } from '../write/request.js'
+import { TEMPORARY } from '../write/temporary.js'
 import type { Columns } from '../write/tx.js'
 import { copyInput } from '../write/writing.js'
 import type { Conflicts } from './conflicts.js'
@@ -21,19 +22,25 @@ const OTHER_IDENTITY = {
 }
 
 /**
- * The writes as this tab sees them: those in the user's outbox, and those that wait in memory until
- * their author is known. Keeps their promises, the overlay and the public view in step.
+ * The writes as this tab sees them. Keeps their promises, the overlay and the public view in step.
+ *
+ * Most writes are in the user's outbox. An *unassigned* write waits in memory until its author is
+ * known, and until the rows that it refers to have their keys if an unqueued write creates them. An
+ * *unqueued* write is one with `once`: it is shown, but is neither stored nor sent from here.
  */
 export class Queue {
   readonly _view: Store<OutboxView>
   _outbox: Outbox | undefined
   /** Whose outbox is open. */
   _author: Author | undefined
+  /** The pending and the unqueued writes, as of the last `_sync`. */
+  _writes: readonly Write[] = []
   readonly #connection: Connection
   readonly #overlay: Overlay
   readonly #conflicts: Conflicts
   readonly #tickets = new Map<string, Ticket>()
   readonly #unassigned = new Map<string, Write>()
+  readonly #unqueued = new Map<string, Write>()
   #items = new WeakMap<Write, PendingItem>()
   /** The person who may write to the outbox. Undefined while it is only shown. */
   #owner: object | undefined
@@ -73,21 +80,77 @@ export class Queue {
     this._author = author
     this.#owner = this.#connection._person
     this.#items = new WeakMap()
-    for (const [key, write] of this.#unassigned) {
+    this._release()
+  }
+
+  /** Stores the unassigned writes in order, up to one that awaits a key, or else all of them. */
+  _release({ all = false } = {}): void {
+    for (const [key, write] of this._assigned ? this.#unassigned : []) {
+      if (!all && this.#awaitsKey(write)) break
       const ticket = this.#tickets.get(key) as Ticket
+      const update = this.#overlay._updates.get(key) ?? this.#overlay._predict(write)
+      update._write = write
       this.#unassigned.delete(key)
       this.#tickets.delete(key)
-      this._add(this.#overlay._updates.get(key) ?? this.#overlay._predict(write), ticket)
+      this.#enter(update, ticket, this._outbox)
     }
     this._sync()
   }
 
   /** Queues a write, or fails its ticket. The view has it after `_sync`. */
   _add(update: Update, ticket: Ticket): void {
+    const waits = !this._assigned || this._hasUnassigned || this.#awaitsKey(update._write)
+    this.#enter(update, ticket, waits ? undefined : this._outbox)
+  }
+
+  /** Whether a write refers to a row that an unqueued write is creating. */
+  #awaitsKey({ needs = [] }: Update['_write']): boolean {
+    const created = [...this.#unqueued.values()].flatMap(({ creates = [] }) => creates)
+    return needs.some((name) => name.includes(TEMPORARY) && created.includes(name))
+  }
+
+  /** Shows an unqueued write, and gives its ticket a key. */
+  _addUnqueued(update: Update, ticket: Ticket): void {
+    const key = `once ${++this.#count}`
+    ticket._key = key
+    this.#tickets.set(key, ticket)
+    this.#unqueued.set(key, { ...update._write, key })
+    this.#overlay._append(key, update)
+    this._sync()
+  }
+
+  /** Notes that the database may have an unqueued write from now on. */
+  _markSent(key: string): void {
+    const write = this.#unqueued.get(key)
+    if (write) this.#unqueued.set(key, this.#overlay._beforeSending({ ...write, sentAt: Date.now() }))
+    this._sync()
+  }
+
+  /** Ends an unqueued write, which has failed unless it has an answer. */
+  _endUnqueued(key: string, answer: Answer | undefined): void {
+    const unqueued = this.#unqueued.get(key)
+    this.#unqueued.delete(key)
+    if (unqueued && answer) {
+      // The keys of steps would refer to the records in a response of the Tidewire server.
+      const { keys: _, ...write } = unqueued
+      for (const waiting of this.#unassigned.values()) {
+        this.#unassigned.set(waiting.key, this.#conflicts._correct(waiting, write, answer))
+      }
+      this._applied(write, answer, undefined)
+    }
+    this._release()
+  }
+
+  /** Stops showing the unqueued writes, which another identity has made. */
+  _dropUnqueued(): void {
+    this.#unqueued.clear()
+  }
+
+  /** Adds a write to an outbox, or holds it without one. */
+  #enter(update: Update, ticket: Ticket, outbox: Outbox | undefined): void {
     this.#changing++
     try {
-      ticket._key =
-        this._outbox && this._assigned ? this.#store(this._outbox, update._write, ticket) : this.#hold(update._write)
+      ticket._key = outbox ? this.#store(outbox, update._write, ticket) : this.#hold(update._write)
       this.#tickets.set(ticket._key, ticket)
       this.#overlay._append(ticket._key, update)
     } catch (error) {
@@ -180,15 +243,27 @@ export class Queue {
     const state = this._outbox?.state.getSnapshot() ?? EMPTY
     this.#changing--
     const pending = [...state.pending, ...this.#unassigned.values()]
-    this.#overlay._sync(pending.filter(this._isOwn), redefined)
+    this._writes = this.#withUnqueued(pending)
+    this.#overlay._sync(this._writes.filter(this._isOwn), redefined)
     this.#endTickets(new Set(pending.map(({ key }) => key)), state.failed)
     this._view._set({
       pending: pending.map((write) => this.#pendingItem(write)),
       // Nobody may retry what could be another user's.
       failed: this._assigned ? state.failed.map((write) => this.#failedItem(write)) : [],
       sending: state.sending,
-      durable: this._assigned && state.durable,
+      durable: this._assigned && state.durable && !this._hasUnassigned,
     })
+  }
+
+  /** Puts each unqueued write before the first pending write that this tab has made after it. */
+  #withUnqueued(pending: readonly Write[]): readonly Write[] {
+    const numberOf = ({ key }: Write) => this.#tickets.get(key)?._number ?? 0
+    const writes = [...pending]
+    for (const write of this.#unqueued.values()) {
+      const later = writes.findIndex((other) => numberOf(other) > numberOf(write))
+      writes.splice(later < 0 ? writes.length : later, 0, write)
+    }
+    return writes
   }
 
   #endTickets(pending: ReadonlySet<string>, failed: readonly FailedWrite[]): void {

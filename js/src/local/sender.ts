@@ -2,7 +2,7 @@ import type { LinkedClient } from '../client.js'
 import { TidewireError } from '../error.js'
 import type { Connection } from '../socket/connection.js'
 import { mergeConflict } from '../write/conflict.js'
-import { isTemporary, parseName, temporaries } from '../write/keys.js'
+import { parseName, temporaries, withoutKeys } from '../write/keys.js'
 import { classify, type Problem, post } from '../write/request.js'
 import { callSend } from '../write/send.js'
 import type { Definitions } from './definitions.js'
@@ -106,6 +106,7 @@ export class Sender {
       const { identity, sentAt } = write
       return (await callSend({
         _connection: this.#connection,
+        _name: write.name,
         _options: options,
         _input: withoutKeys(input),
         _key: idempotencyKey(write),
@@ -190,9 +191,3 @@ export const idempotencyKey = ({ key, upgraded }: Write) => (upgraded === 'new-k
 /** Whether a write has a temporary key of a record that it does not create itself. */
 const lacksKey = ({ input, creates = [] }: Write) =>
   temporaries(input).some((id) => !creates.some((name) => name.endsWith(`"${id}"`)))
-
-/** The input without the temporary key, which the database replaces. */
-function withoutKeys(input: unknown): unknown {
-  if (!input || typeof input !== 'object' || Array.isArray(input)) return input
-  return Object.fromEntries(Object.entries(input).filter(([, value]) => !isTemporary(value)))
-}

@@ -1,8 +1,12 @@
 import { Deferred } from '../write/writing.js'
 
+let count = 0
+
 /** The promises of a write made in this tab. */
 export class Ticket {
   _key = ''
+  /** It is greater for a later write. */
+  readonly _number = ++count
   /** The connection's `_person` when the write was made. */
   readonly _person: object
   readonly _accepted = new Deferred()

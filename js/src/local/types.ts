@@ -6,6 +6,7 @@ import type { QueryState } from '../query/state.js'
 import type { RowsFrame, ServerFrame } from '../socket/frames.js'
 import type { Answer } from '../write/request.js'
 import type { Columns, RecordRef } from '../write/tx.js'
+import type { AnyOptions } from '../write/types.js'
 import type { Steps } from './steps.js'
 import type { Prediction, Store } from './store.js'
 import type { FailedWrite, ItemStorage, OutboxState, OutboxStorage, Write } from './write.js'
@@ -127,6 +128,8 @@ export interface Local {
 /** The optimistic update of one write. */
 export interface Update extends Prediction {
   _write: Omit<Write, 'key'>
+  /** The options of a write with `once`. Other writes look theirs up by name. */
+  readonly _options?: AnyOptions | undefined
   /** Set if it is generated for an upsert, an increment or steps. */
   _steps?: Steps | undefined
   /** The read-your-writes barrier that ends it. Undefined until the server applies the write. */

@@ -108,7 +108,10 @@ export function createTestClient({ user, claims, local }: TestClientOptions = {}
   }
 
   function mutate(write: MutationRef): Writing {
-    const writing = linked._link._local?._mutate(write)
+    // A write with `once` bypasses the outbox, so its handler takes the place of its `send`.
+    const send = (input: unknown) => run(write.mutation, input)
+    const stubbed = write._options.once ? { ...write, _options: { ...write._options, send } } : write
+    const writing = linked._link._local?._mutate(stubbed)
     if (!writing) return underway(write.mutation, runIfValid(write))
     // The rows get a write only when the test sets them, which nothing should have to wait for.
     return Object.defineProperty(writing, 'settled', { get: () => writing.accepted })

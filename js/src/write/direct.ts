@@ -8,6 +8,7 @@ import { claimsOf, type Fingerprint, sameIdentity } from '../socket/identity.js'
 import { encodeBatch, MAX_BATCH } from './batch.js'
 import { mergeConflict, pick } from './conflict.js'
 import { requireValid } from './input.js'
+import { callOnce } from './once.js'
 import { type Answer, type Attempt, classify, post } from './request.js'
 import { faultDelay, giveUp, MAX_DELAY_MS, stalled } from './retry.js'
 import { type Changes, Seen } from './seen.js'
@@ -205,6 +206,7 @@ class DirectQueue {
       enter()
       const attempt = callSend({
         _connection: connection,
+        _name: name,
         _options: entry.options,
         _input: input,
         _key: key,
@@ -330,6 +332,7 @@ const queues = /* @__PURE__ */ pageWide('queues', () => new WeakMap<LinkedClient
 
 /** Queues a write of a client that has no outbox. */
 export function writeDirectly(client: LinkedClient, name: string, input: unknown, options: AnyOptions): Writing {
+  if (options.once) return underway(name, callOnce(client, options, input))
   const queue = queues.get(client) ?? new DirectQueue(client)
   queues.set(client, queue)
   try {

@@ -11,6 +11,7 @@ import { copyInput, resultOf, underway } from './writing.js'
 /** A write, and the means of the queue that sends it. */
 export interface Call {
   readonly _connection: Connection
+  readonly _name: string
   readonly _options: AnyOptions
   readonly _input: unknown
   readonly _key: string
@@ -61,6 +62,10 @@ class InnerWrites {
   }
 
   async #deliver({ mutation, input, _options: options }: MutationRef): Promise<unknown> {
+    if (options.once) {
+      const cause = `mutation "${mutation}" has once, so a send function that is retried cannot make it`
+      throw new TidewireError('MUTATION_REFUSED', { cause })
+    }
     const outer = this.#outer
     const copy = copyInput(input)
     const key = this.#keyOf(mutation, copy)
@@ -70,7 +75,7 @@ class InnerWrites {
     }
     if (this._interrupted) throw this._interrupted.later
     const attempt = await (options.send
-      ? callSend({ ...outer, _options: options, _input: input, _key: key })
+      ? callSend({ ...outer, _name: mutation, _options: options, _input: input, _key: key })
       : outer._post(mutation, copy, key, outer._signal))
     if (attempt.done) return resultOf(options, attempt.done)
     // The outer function may have had effects, even if this request had none.
@@ -94,16 +99,45 @@ interface Thrown {
   readonly digest?: unknown
   readonly status?: unknown
   readonly response?: { readonly status?: unknown }
+  readonly data?: { readonly httpStatus?: unknown }
 }
 
-function classifyThrown({ _connection: connection, _options: options }: Call, error: unknown): Attempt {
-  const { digest, status, response } = (error ?? {}) as Thrown
+/** Whether Next.js has thrown an error because a server action has called `redirect()`. */
+export const isRedirect = (error: unknown): boolean =>
+  String((error as Thrown | undefined)?.digest).startsWith('NEXT_REDIRECT;')
+
+// Bundlers replace it, and leave out what is for development.
+declare const process: { readonly env: { readonly NODE_ENV?: string } }
+
+/** The mutations for which `warnOfRejection` has warned. */
+const warned = /* @__PURE__ */ new Set<string>()
+
+/** Warns, once for each mutation, that an error with a 4xx status is retried. */
+function warnOfRejection(name: string, { status, response, data }: Thrown): void {
+  const rejection = [status, response?.status, data?.httpStatus].find((one) => /^4\d\d$/.test(String(one)))
+  if (!rejection || warned.has(name)) return
+  warned.add(name)
+  console.warn(
+    `tidewire: the send function of ${name} threw an error with status ${rejection}, so it is called again, and later writes wait. ` +
+      'Set once: true to call it only once, or throw a TidewireError with the code MUTATION_REFUSED to reject the write.',
+  )
+}
+
+function classifyThrown({ _connection: connection, _name: name, _options: options }: Call, error: unknown): Attempt {
+  const thrown = (error ?? {}) as Thrown
+  const { status, response } = thrown
   if (error instanceof TidewireError && error.code === 'MUTATION_REFUSED') return { no: error }
-  // Next.js rejects the promise of a server action that calls redirect(), and navigates by itself.
-  if (String(digest).startsWith('NEXT_REDIRECT;')) {
+  // Next.js navigates by itself.
+  if (isRedirect(error)) {
     if (options.redirect === 'success') return { done: {} }
     const cause = "the action redirected, and may have been applied; if that means success, set redirect: 'success'"
     return { no: new TidewireError('MUTATION_STALLED', { cause, reason: 'REDIRECTED' }) }
+  }
+  try {
+    // Vite replaces this expression, although its pages have no `process`.
+    if (process.env.NODE_ENV !== 'production') warnOfRejection(name, thrown)
+  } catch {
+    // A page without a bundler counts as production.
   }
   // Browsers and HTTP libraries tell a network failure only by its message.
   const network = /failed to fetch|fetch failed|load failed|network/i.test(String(error))

@@ -7,7 +7,7 @@ import type { Before, Conflict, Tx } from './tx.js'
 export interface SendContext {
   /** The same when the write is sent again: for the header `Idempotency-Key`. */
   readonly key: string
-  /** Aborts after 60 s, and when the write is given up. */
+  /** Aborts after 60 s, and when the write is given up. It is absent with `once`. */
   readonly signal?: AbortSignal
 }
 
@@ -16,6 +16,7 @@ export interface SendContextWithMutate extends SendContext {
   /**
    * Makes a write as a part of this one. It is sent at once, after earlier inner writes, and has no
    * optimistic update. When `send` is retried, the same mutation and input take effect only once.
+   * With `once`, it is `client.mutate`.
    */
   readonly mutate: <Result>(write: MutationRef<Result>) => Writing<Result>
 }
@@ -30,9 +31,15 @@ export interface MutationOptions<Input, Result> {
    * answers after its commit, and honours the key. Gives the result, or the response: a status of
    * 400 to 499 rejects the write, except 401, 408 and 429. So does a thrown `TidewireError` with
    * the code `MUTATION_REFUSED`. After any other failure it is sent again: without end during an
-   * outage, otherwise for two minutes.
+   * outage, otherwise for two minutes. An endpoint that ignores the key needs `once`.
    */
   readonly send?: ((input: Input, context: SendContextWithMutate) => Promise<Result | Response>) | undefined
+  /**
+   * Calls `send` at once and only once, with the caller's own input. The write is never stored or
+   * queued, and needs no connection to Tidewire. What `send` throws rolls the optimistic update
+   * back, and reaches the caller unchanged. A returned `{id}` names the one row that it creates.
+   */
+  readonly once?: boolean | undefined
   /**
    * `success`: if `send` calls a Next.js server action that redirects, the write has succeeded, and
    * its result is undefined. Default: it fails with `MUTATION_STALLED` and the reason `REDIRECTED`,

@@ -46,7 +46,7 @@ export function underway(
 ): Writing {
   let observed = false
   settled.catch(() => {})
-  accepted.catch((error) => observed || warn(name, error))
+  accepted.catch((error) => observed || warn(name, Object(error)))
   return {
     get accepted() {
       observed = true

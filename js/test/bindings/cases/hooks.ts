@@ -559,6 +559,31 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
       vi.unstubAllGlobals()
     })
 
+    it('a write with once shows in the list, and its function has the very error of send', async () => {
+      const world = new World({ local: local() })
+      const table = new Table()
+      table.put(1, 'a', 0)
+      const rejection = new RangeError('too long')
+      let reject = (_: Error) => {}
+      const send = vi.fn(() => new Promise((_, fail) => (reject = fail)))
+      const own = rename.with({ send, once: true })
+      let write!: MutationHook<{ id: number; n: string }>
+      await mount(({ useLiveQuery, useMutation }) => {
+        const list = useLiveQuery(() => board({ list: '7' }))
+        write = useMutation(own)
+        return () => [list.rows.map(({ n }) => n), write.pending, write.error?.message].join(' ')
+      })
+      const socket = await connected(world)
+      await act(() => table.answer(socket, { of: 'card', key: ['id'], columns: ['id', 'n'], params: {} }))
+      const input = { id: 1, n: 'b' }
+      await act(() => void write(input))
+      expect(text()).toBe('b true ')
+      await act(() => reject(rejection))
+      expect(text()).toBe('a false too long')
+      expect(write.error).toBe(rejection)
+      expect(send.mock.calls).toEqual([[input, expect.anything()]])
+    })
+
     it('a row is drawn again when its write stops being pending', async () => {
       const answers: ((answer: Response) => void)[] = []
       vi.stubGlobal('fetch', () => new Promise((resolve) => answers.push(resolve)))
