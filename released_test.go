@@ -28,4 +28,5 @@ func TestReleasedRoutesExist(t *testing.T) {
 	testenv.Released(t, "test/compat/testdata/084b307f/routes.txt", routes)
 	testenv.Released(t, "test/compat/testdata/bb17bb23/routes.txt", routes)
 	testenv.Released(t, "test/compat/testdata/dc46299f/routes.txt", routes)
+	testenv.Released(t, "test/compat/testdata/ea809360/routes.txt", routes)
 }

@@ -23,6 +23,7 @@ func TestReleasedFlagsExist(t *testing.T) {
 	testenv.Released(t, "../../test/compat/testdata/084b307f/flags.txt", flags)
 	testenv.Released(t, "../../test/compat/testdata/bb17bb23/flags.txt", flags)
 	testenv.Released(t, "../../test/compat/testdata/dc46299f/flags.txt", flags)
+	testenv.Released(t, "../../test/compat/testdata/ea809360/flags.txt", flags)
 }
 
 // commandSurface lists a command, its arguments and flags, and those of its subcommands.
@@ -53,6 +54,7 @@ func TestReleasedConfigKeysExist(t *testing.T) {
 	testenv.Released(t, "../../test/compat/testdata/084b307f/config-keys.txt", keys)
 	testenv.Released(t, "../../test/compat/testdata/bb17bb23/config-keys.txt", keys)
 	testenv.Released(t, "../../test/compat/testdata/dc46299f/config-keys.txt", keys)
+	testenv.Released(t, "../../test/compat/testdata/ea809360/config-keys.txt", keys)
 }
 
 func configSurface(prefix string, t reflect.Type) (keys []string) {

@@ -62,7 +62,7 @@ queries:
 	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file); err != nil {
 		t.Errorf("a new file: %v", err)
 	}
-	releases := []string{"released", "e2545df", "084b307f", "bb17bb23", "dc46299f"}
+	releases := []string{"released", "e2545df", "084b307f", "bb17bb23", "dc46299f", "ea809360"}
 	checkReleasedTypes(t, conf, "types.gen.ts", nil, releases...)
 	sql(`ALTER TABLE cards ADD COLUMN added TEXT`)
 	checkReleasedTypes(t, conf, "types.gen.ts", errOldTypes, releases...)

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 }
 
 // eachRelease runs a test for each release. prefix starts the names of the release's archives.
-// dc46299f writes these formats as bb17bb23 does, so it has no archives of them.
+// Later releases write these formats as bb17bb23 does, so they have no archives of them.
 func eachRelease(t *testing.T, test func(t *testing.T, prefix string)) {
 	t.Run("c5631c8", func(t *testing.T) { test(t, "") })
 	t.Run("e2545df", func(t *testing.T) { test(t, "e2545df/") })
