@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 
 /** These unit suites use the client through its entries, so they can test Metro's bundle. */
@@ -25,7 +26,11 @@ export default defineConfig({
     maxWorkers: 2,
     silent: 'passed-only',
     projects: [
-      { test: { ...limits, name: 'server', include: ['e2e/native/*.test.ts'] } },
+      {
+        // Generated definitions import the package.
+        resolve: { alias: { tidewire: fileURLToPath(new URL('src/index.ts', import.meta.url)) } },
+        test: { ...limits, name: 'server', include: ['e2e/native/*.test.ts'] },
+      },
       {
         test: {
           ...limits,

@@ -18,6 +18,7 @@ const RELAYS = {
   '084b307f': '084b307f/relay.js',
   bb17bb23: 'bb17bb23/relay.js',
   dc46299f: 'dc46299f/relay.js',
+  ea809360: 'ea809360/relay.js',
 }
 const fixtures = new Map<string, Fixture>()
 let tab: Tab

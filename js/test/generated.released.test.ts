@@ -15,6 +15,9 @@ import * as dc46299fChannels from '../testdata/dc46299f/generated/types-channels
 import * as dc46299fLocal from '../testdata/dc46299f/generated/types-local.gen.js'
 import * as e2545df from '../testdata/e2545df/generated/types.gen.js'
 import * as earlierLocal from '../testdata/e2545df/generated/types-local.gen.js'
+import * as ea809360 from '../testdata/ea809360/generated/types.gen.js'
+import * as ea809360Channels from '../testdata/ea809360/generated/types-channels.gen.js'
+import * as ea809360Local from '../testdata/ea809360/generated/types-local.gen.js'
 import * as c5631c8 from '../testdata/released/generated/types.gen.js'
 
 // Checked by the compiler, never called.
@@ -33,6 +36,9 @@ expectTypeOf(async (client: Client, tw: Backend, name: string) => {
   client.query(dc46299f.board({ list: 1 }))
   client.query(dc46299fLocal.issues({}))
   client.channel(dc46299fChannels.roomChannel({ id: 1 }))
+  client.query(ea809360.board({ list: 1 }))
+  client.query(ea809360Local.issues({}))
+  client.channel(ea809360Channels.roomChannel({ id: 1 }))
 
   const initial: InitialRows = await tw.read(local.issues({}))
   useLiveQuery(local.issues({}), { initial: await tw.read(local.issues({})) })
@@ -47,6 +53,7 @@ expectTypeOf(async (client: Client, tw: Backend, name: string) => {
 }).toBeFunction()
 
 it('the definitions of earlier releases still give writes', () => {
-  const writes = [c5631c8, e2545df, r084b307f, bb17bb23, dc46299f].map(({ removeCard }) => removeCard({ id: 1 }))
-  expect(writes).toMatchObject(Array(5).fill({ mutation: 'remove-card', input: { id: 1 } }))
+  const releases = [c5631c8, e2545df, r084b307f, bb17bb23, dc46299f, ea809360]
+  const writes = releases.map(({ removeCard }) => removeCard({ id: 1 }))
+  expect(writes).toMatchObject(Array(6).fill({ mutation: 'remove-card', input: { id: 1 } }))
 })
