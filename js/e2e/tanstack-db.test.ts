@@ -20,13 +20,24 @@ interface Task {
   title: string
   created?: string
 }
+interface Person {
+  id: string
+  name: string
+  nick: string | null
+  boss: string | null
+}
 type Test = (task: db.Ref<Task>) => db.IR.BasicExpression<boolean>
 
 const CONFIG = `
 database: sqlite:unused.db
 auth: {anonymous: true}
-entities: [{name: task, from: tasks, visible: owner = $actor.id, writable: [pos, title]}]
+limits: {frames_per_second: 5000}
+entities:
+  - {name: task, from: tasks, visible: owner = $actor.id, writable: [pos, title]}
+  - {name: person, from: people, visible: 'TRUE'}
 queries:
+  - {name: people, entity: person, filter: [id, name, nick, boss], order: id, page: {size: 50, max: 400}, guard: authenticated}
+  - {name: staff, entity: person, filter: [id, name, nick, boss], order: id, page: {size: 50, max: 800}, guard: authenticated}
   - name: tasks
     entity: task
     filter: &columns [id, pos, due, title]
@@ -43,7 +54,8 @@ mutations:
 // The titles have a collation that JavaScript does not share.
 const schema = (collation: string) => `CREATE TABLE tasks
   (id integer PRIMARY KEY, owner text NOT NULL, pos integer NOT NULL, due integer, title text COLLATE ${collation} NOT NULL,
-   created timestamptz)`
+   created timestamptz);
+  CREATE TABLE people (id uuid PRIMARY KEY, name text NOT NULL, nick text COLLATE ${collation}, boss uuid)`
 const TITLES = ['apple', 'Apple', 'Zebra', 'éclair', 'Éclair pie', 'banana', 'Pie']
 // Ann owns the even ids, and Bob the odd ones.
 const ROWS = Array.from({ length: 60 }, (_, id) => {
@@ -56,6 +68,8 @@ const [tasks, few, limited] = [
   defineQuery<object, Task>('few'),
   defineQuery<object, Task>('limited'),
 ]
+const [people, staff] = [defineQuery<object, Person>('people'), defineQuery<object, Person>('staff')]
+const uuid = (n: number) => `00000000-0000-4000-8000-${String(n).padStart(12, '0')}`
 const of = { of: 'task', key: ['id'] }
 const writes = {
   insert: defineMutation<Task, null>('add', { write: { ...of, insert: { id: '$id', pos: '$pos', title: '$title' } } }),
@@ -86,6 +100,7 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     for (const level of ['warn', 'error'] as const) vi.spyOn(console, level).mockImplementation(() => {})
     onTestFinished(() => void vi.restoreAllMocks())
     await app.sql('DELETE FROM tasks')
+    await app.sql('DELETE FROM people')
     await app.sql(`INSERT INTO tasks VALUES ${ROWS}`)
   })
 
@@ -325,13 +340,133 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     }
   })
 
-  it('is in error while a loaded subset has outgrown the query', async () => {
+  it('empties a subset that has outgrown the query, and keeps the others live', async () => {
     const { collection, where } = await open('ann', few())
-    const view = where(({ pos }) => db.lt(pos, 10))
-    expect(await view.toArrayWhenReady()).toHaveLength(5)
-    await app.sql('UPDATE tasks SET pos = 0')
-    await eventually(() => [collection.status, view.status]).toEqual(['error', 'error'])
+    const [large, small] = [where(({ pos }) => db.lt(pos, 10)), where(({ id }) => db.gte(id, 56))]
+    await Promise.all([large.preload(), small.preload()])
+    await app.sql('UPDATE tasks SET pos = 0 WHERE id < 50')
+    await eventually(() => ids(large.toArray)).toEqual([])
+    expect(String(large.utils.lastSubsetError)).toContain('page.max (8)')
+    await app.sql("UPDATE tasks SET owner = 'bob' WHERE id IN (2, 58)")
+    await eventually(() => ids(small.toArray)).toEqual([56])
+    expect([collection.status, small.status]).toEqual(['ready', 'ready'])
+    await app.sql('UPDATE tasks SET pos = id')
+    await eventually(() => sorted(ids(large.toArray))).toEqual([0, 4, 6, 8])
+  })
+
+  it('keeps no revoked row in an ordered query whose ties have outgrown the query', async () => {
+    const { watch } = await open('ann', few(), true)
+    const byRank = () =>
+      watch((from) =>
+        from
+          .orderBy(({ task }) => task.pos)
+          .orderBy(({ task }) => task.id)
+          .limit(2),
+      )
+    const view = byRank()
+    expect(ids(await view.toArrayWhenReady())).toEqual([0, 2])
+    await app.sql('UPDATE tasks SET pos = id % 4')
+    await eventually(() => String(view.utils.lastSubsetError)).toContain('page.max (8)')
+    await expect(byRank().preload()).rejects.toThrow('page.max (8)')
+    await app.sql("UPDATE tasks SET owner = 'bob' WHERE id = 0")
+    await eventually(() => ids(view.toArray)).toEqual([])
+    await app.sql('UPDATE tasks SET pos = id')
+    await eventually(() => ids(view.toArray)).toEqual([2, 4])
+  })
+
+  /** Opens two collections of people, after inserting `count` of them. */
+  async function openPeople(count: number, nameOf = (n: number) => `person ${n}`) {
+    const rows = Array.from({ length: count }, (_, n) => `('${uuid(n)}', '${nameOf(n)}', '${nameOf(n)}', NULL)`)
+    await app.sql(`INSERT INTO people VALUES ${rows}`)
+    const { client, views } = await open('ann')
+    const collect = (query: QueryRef<Person>) => {
+      const options = tidewireCollectionOptions({ client, query, getKey: ({ id }) => id, syncMode: 'on-demand' })
+      const collection = db.createCollection(options)
+      collection.createIndex((person) => person.id, { indexType: db.BTreeIndex })
+      return collection
+    }
+    const [workers, bosses] = [collect(staff()), collect(people())]
+    function join() {
+      const query = (q: db.InitialQueryBuilder) =>
+        q
+          .from({ worker: workers })
+          .leftJoin({ boss: bosses }, ({ worker, boss }) => db.eq(worker.boss, boss.id))
+          .where(({ worker }) => db.not(db.isNull(worker.boss)))
+          .select(({ worker, boss }) => ({ id: worker.id, name: boss.name }))
+      const view = db.createLiveQueryCollection({ query, gcTime: 300_000 })
+      views.push(view)
+      return view
+    }
+    const subscriptions = () => queriesOf(client as unknown as LinkedClient).filter((one) => one._listening).length
+    return { bosses, views, join, subscriptions }
+  }
+
+  // The column `name` has the collation C or BINARY. On PostgreSQL, `nick` has one of ICU.
+  it.each(['name', 'nick'] as const)('searches any script in the column %s', async (column) => {
+    const names = ['Годовой ОТЧЁТ', 'отчёт', 'оТчЁт', '年度报告', 'ΟΔΟΣ', 'ΟΔΟΣΑ', 'GRÖẞE', 'Größe', 'İzmir', 'تقرير']
+    const { bosses } = await openPeople(450, (n) => names[n] ?? `задача ${n}`)
+    const cases: [(person: db.Ref<Person>) => db.IR.BasicExpression<boolean>, number[]][] = [
+      [(person) => db.ilike(person[column], '%отчёт%'), [0, 1, 2]],
+      [(person) => db.like(person[column], '%ОТЧЁТ'), [0]],
+      [(person) => db.ilike(person[column], '%报告%'), [3]],
+      [(person) => db.ilike(person[column], '%δος%'), [4]],
+      [(person) => db.like(person[column], '%ΔΟΣ%'), [4, 5]],
+      [(person) => db.ilike(person[column], '%größe%'), [6, 7]],
+      [(person) => db.ilike(person[column], 'İZ%'), [8]],
+      [(person) => db.ilike(person[column], '%قري%'), [9]],
+      [({ name, nick }) => db.or(db.ilike(name, '%ОТЧ%'), db.ilike(nick, '%годовой%'), db.isNull(nick)), [0, 1, 2]],
+    ]
+    for (const [test, found] of cases) {
+      const view = db.createLiveQueryCollection((q) => q.from({ person: bosses }).where(({ person }) => test(person)))
+      const rows = await view.toArrayWhenReady()
+      expect(rows.map(({ name }) => names.indexOf(name)).sort(), String(test)).toEqual(found)
+      await view.cleanup()
+    }
+  })
+
+  it('joins by more keys than one filter or one window holds', async () => {
+    const { join } = await openPeople(450)
+    await app.sql('UPDATE people SET boss = id')
+    const rows = await join().toArrayWhenReady()
+    expect(rows.filter(({ id, name }) => name === `person ${Number(id.slice(-12))}`)).toHaveLength(450)
+  })
+
+  it('keeps a join live that gains its keys one at a time', async () => {
+    const { join, subscriptions } = await openPeople(130)
+    const view = join()
+    await view.preload()
+    for (let n = 0; n < 130; n++) {
+      await app.sql(`UPDATE people SET boss = id WHERE id = '${uuid(n)}'`)
+      await eventually(() => view.toArray.filter(({ name }) => name).length).toBe(n + 1)
+    }
+    await app.sql("UPDATE people SET name = 'renamed'")
+    await eventually(() => view.toArray.filter(({ name }) => name === 'renamed').length).toBe(130)
+    expect(subscriptions()).toBe(3)
+  })
+
+  it('splits a list of keys whose rows outgrow one window', async () => {
+    const { where, expected } = await open('ann', few())
+    const view = where(({ due }) => db.inArray(due, [0, 1, 2, 3, 4, 5, 6, 7, 8]))
+    expect(sorted(ids(await view.toArrayWhenReady()))).toEqual(await expected('due IS NOT NULL ORDER BY id'))
+  })
+
+  it('warns of a TanStack DB that cannot repair a window', async () => {
+    const { client } = await open('ann')
+    const options = tidewireCollectionOptions({ client, query: tasks(), getKey: ({ id }) => id, syncMode: 'on-demand' })
+    // Version 0.15.0 differs in that it lacks this function.
+    const sync: typeof options.sync.sync = (params) =>
+      options.sync.sync({ ...params, invalidateLoadedSubsets: undefined as never })
+    const task = db.createCollection({ ...options, sync: { ...options.sync, sync } })
+    const view = db.createLiveQueryCollection((q) =>
+      q
+        .from({ task })
+        .orderBy(({ task }) => task.pos)
+        .limit(2),
+    )
+    expect(ids(await view.toArrayWhenReady())).toEqual([0, 2])
+    expect(console.warn).toHaveBeenCalledWith(expect.stringContaining('0.15.1 or later'))
+    await app.sql('DELETE FROM tasks WHERE id = 0')
+    await eventually(() => ids(view.toArray)).toEqual([2, 4])
     await view.cleanup()
-    await eventually(() => collection.status).toBe('ready')
   })
 })

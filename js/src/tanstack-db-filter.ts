@@ -7,12 +7,17 @@
  */
 import type { LoadSubsetOptions } from '@tanstack/db'
 import type { ColumnType } from './match/value.js'
+import { searchTexts } from './tanstack-db-search.js'
 
 export type Expression = NonNullable<LoadSubsetOptions['where']>
 export type AnyFilter = Readonly<Record<string, unknown>>
 
 /** The server takes this many values in one list. */
 const MAX_LIST = 64
+const MAX_TESTS = 16
+const MAX_LEVELS = 3
+/** The server takes an input of 16 KiB, of which this much is left to the filter. */
+const MAX_BYTES = 12_000
 const EVERYTHING: AnyFilter = {}
 const NOTHING: AnyFilter = { or: [] }
 
@@ -64,6 +69,22 @@ function anyOf(filters: readonly AnyFilter[]): AnyFilter {
   return branches.length === 1 ? (branches[0] as AnyFilter) : { or: branches }
 }
 
+/** Counts the tests of a filter. One with too many levels counts as endless. */
+function testsOf(filter: AnyFilter, level: number): number {
+  if (level > MAX_LEVELS) return Number.POSITIVE_INFINITY
+  let count = 0
+  for (const test of Object.values(filter)) {
+    if (Array.isArray(test)) for (const branch of test) count += testsOf(branch, level + 1)
+    else count += Object.keys(typeof test === 'object' && test ? test : { test }).length
+  }
+  return count
+}
+
+/** Whether a filter is within the bounds of the server. */
+export function fits(filter: AnyFilter): boolean {
+  return testsOf(filter, 1) <= MAX_TESTS && new TextEncoder().encode(JSON.stringify(filter)).length <= MAX_BYTES
+}
+
 function describe(expression: Expression): string {
   if (expression.type === 'ref') return expression.path.join('.')
   if (expression.type === 'func') return `${expression.name}(${expression.args.map(describe).join(', ')})`
@@ -85,10 +106,15 @@ export class Translation {
   /** The filter selects only rows that pass the expression. */
   isExact = true
   readonly #types: ReadonlyMap<string, ColumnType>
+  readonly #spellings: number
 
-  /** A column that `types` lacks is taken to compare as in JavaScript. */
-  constructor(where: Expression | undefined, types: ReadonlyMap<string, ColumnType>) {
+  /**
+   * A column that `types` lacks is taken to compare as in JavaScript. A search has at most as many
+   * tests as `spellings`.
+   */
+  constructor(where: Expression | undefined, types: ReadonlyMap<string, ColumnType>, spellings: number) {
     this.#types = types
+    this.#spellings = spellings
     this.filter = where ? this.#translate(where, true) : EVERYTHING
   }
 
@@ -154,10 +180,11 @@ export class Translation {
     return { [column]: { [operator]: value } }
   }
 
-  /** Searches for the longest run of plain ASCII, whose case every database ignores alike. */
   #like(column: string, pattern: string, name: 'like' | 'ilike'): AnyFilter {
-    const [text = ''] = pattern.split(/[%_]|[^ -~]/).sort((a, b) => b.length - a.length)
-    const filter = { [column]: text ? { contains: text } : { not: null } }
-    return name === 'ilike' && pattern === `%${text}%` ? filter : this.#widened(filter)
+    const ignoresCase = name === 'ilike'
+    const texts = searchTexts(pattern, { ignoresCase, type: this.#types.get(column), most: this.#spellings })
+    const filter = anyOf(texts.map((text) => ({ [column]: text ? { contains: text } : { not: null } })))
+    const isWhole = texts.some((text) => pattern === `%${text}%`) && !/[σςΣ]/.test(pattern)
+    return ignoresCase && isWhole ? filter : this.#widened(filter)
   }
 }

@@ -10,14 +10,33 @@
  *
  * TanStack DB assumes that every row up to the last one that it was given stays loaded. So when new
  * rows push that one out of the window, the window grows, up to the page's `max`.
+ *
+ * A join asks for a subset whenever it gains keys. Those subsets share their queries, each of which
+ * has as many of the keys as fit into one filter and one window.
  */
 import type { LoadSubsetOptions, SyncConfig, SyncConfigRes } from '@tanstack/db'
 import type { Client } from './client.js'
+import { TidewireError } from './error.js'
 import type { AnyRow, QueryRef } from './held/definitions.js'
 import type { ColumnType } from './match/value.js'
 import type { SharedQuery } from './query/query.js'
 import type { Shape } from './socket/frames.js'
-import { type AnyFilter, allOf, columnOf, ordersAsJavaScript, Translation } from './tanstack-db-filter.js'
+import {
+  type AnyFilter,
+  allOf,
+  columnOf,
+  type Expression,
+  fits,
+  ordersAsJavaScript,
+  Translation,
+} from './tanstack-db-filter.js'
+import { batchesOf, type KeyList, keyListOf } from './tanstack-db-keys.js'
+
+/** A list of keys is split into at most this many queries, of at most this many keys each. */
+const MAX_BATCHES = 32
+const MAX_KEYS = 256
+/** A search has at most this many spellings, which are those of three letters. */
+const MAX_SPELLINGS = 8
 
 /** The inputs of a query that a subset sets. */
 interface Choices {
@@ -44,6 +63,19 @@ class Source {
     for (const column of shape.order?.columns ?? []) this.types.set(column.name, column)
   }
 
+  /** Whether the server takes a filter together with that of the query. */
+  takes(narrowing: AnyFilter): boolean {
+    return fits(allOf([(this.#query.input as Choices | undefined)?.filter ?? {}, narrowing]))
+  }
+
+  /** Translates an expression, with as many spellings of its searches as the server takes. */
+  translate(where: Expression | undefined): Translation {
+    for (let spellings = MAX_SPELLINGS; ; spellings /= 2) {
+      const translation = new Translation(where, this.types, spellings)
+      if (spellings === 1 || this.takes(translation.filter)) return translation
+    }
+  }
+
   /** Returns the smallest window with room for `count` rows, or else the largest. */
   open(narrowing: AnyFilter, count: number, sort?: string): SharedQuery {
     const input = { ...(this.#query.input as Choices | undefined) }
@@ -68,12 +100,14 @@ interface Window {
   readonly isFull: boolean
 }
 
-/** How far an ordered subset must reach. It lasts from one attempt to the next. */
+/** What the attempts of a subset have found out. The subsets of one join share it. */
 interface Reach {
   /** The sort value of the last row that TanStack DB was given. */
   boundary: unknown
   /** The window needs room for this many rows to get there. */
   rows: number
+  /** A query has room for this many keys of a list. */
+  keys: number
 }
 
 /** Whether a window could grow, and ends before a sort value. */
@@ -97,6 +131,8 @@ class Attempt {
   hasArrived = true
   /** The sort value of the last row that an ordered subset asks for. */
   boundary: unknown
+  /** Why the rows cannot be loaded: a query is refused, or the queries cannot hold all of them. */
+  failure: unknown
   readonly #source: Source
   readonly #followed: ReadonlyMap<SharedQuery, unknown>
   readonly #reach: Reach
@@ -107,15 +143,47 @@ class Attempt {
     this.#followed = followed
   }
 
-  /** Opens the queries. It throws if one is refused, or if they cannot hold all of the rows. */
-  load({ where, orderBy, limit, offset, cursor }: LoadSubsetOptions): void {
-    if (limit === 0) return
-    const { filter, isExact } = new Translation(where, this.#source.types)
+  /** Opens the queries. `list` has the keys of the subset, and those that share its queries. */
+  load(options: LoadSubsetOptions, list: KeyList | undefined): void {
+    try {
+      if (options.limit !== 0) this.#load(options, list)
+    } catch (error) {
+      this.failure = error
+    }
+  }
+
+  #load({ where, orderBy, limit, offset, cursor }: LoadSubsetOptions, list: KeyList | undefined): void {
+    const { filter, isExact } = this.#source.translate(where)
     const clause = orderBy?.[0]
     // A cursor alone does not say how many rows precede it.
     const isCounted = limit !== undefined && (!cursor || offset !== undefined)
-    if (clause && isCounted && isExact) this.#loadFirst(filter, (offset ?? 0) + limit, clause)
+    const isTooLong = list && !this.#source.takes(filter)
+    if (clause && isCounted && isExact && !isTooLong) this.#loadFirst(filter, (offset ?? 0) + limit, clause)
+    else if (list) this.#loadKeys(list)
     else this.#loadAll(filter)
+  }
+
+  /** Loads a list in batches. It starts again with smaller ones if a batch is too large. */
+  #loadKeys(list: KeyList): void {
+    const { keys } = list
+    const size = this.#reach.keys
+    if (keys.length > size * MAX_BATCHES) {
+      throw new Error(
+        `tidewire: TanStack DB needs ${keys.length} keys, and at most ${size * MAX_BATCHES} can be loaded`,
+      )
+    }
+    for (const batch of batchesOf(keys, size)) {
+      const { filter } = this.#source.translate(list.with(batch))
+      const half = Math.ceil(batch.length / 2)
+      const canSplit = batch.length > 1 && keys.length <= half * MAX_BATCHES
+      if (!canSplit) this.#loadAll(filter)
+      else if (!this.#source.takes(filter) || this.#read(filter, Number.POSITIVE_INFINITY)?.isFull) {
+        this.#reach.keys = half
+        this.queries.length = 0
+        this.#loadKeys(list)
+        return
+      }
+    }
   }
 
   #loadAll(filter: AnyFilter): void {
@@ -185,7 +253,7 @@ class Attempt {
     const bound = shape.page ? `page.max (${shape.page.max})` : `limit (${shape.limit})`
     return new Error(
       `tidewire: query "${this.queries[0]?.name}": TanStack DB needs more rows for the filter ` +
-        `${JSON.stringify(filter)} than the query's ${bound} allows; narrow its where, or raise that bound. ` +
+        `${JSON.stringify(filter).slice(0, 200)} than the query's ${bound} allows; narrow its where, or raise that bound. ` +
         `To load only the first rows by a time or a text, order with stringSort: 'lexical'`,
     )
   }
@@ -197,11 +265,16 @@ interface Subset {
   wanted: readonly SharedQuery[]
   /** The keys of its rows, if it has a limit. */
   keys: ReadonlySet<unknown>
+  readonly list: KeyList | undefined
   readonly reach: Reach
+  /** It has failed when its query of TanStack DB was already open, and shows no rows. */
+  failure: unknown
   readonly loaded: Promise<void>
   /** Settles `loaded`. It is removed when it has done so. */
   waiter: { resolve(applied?: Promise<void>): void; reject(error: unknown): void } | undefined
 }
+
+const hasSameValues = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
 
 type Sync<Row extends object, Key extends string | number> = Parameters<SyncConfig<Row, Key>['sync']>[0]
 
@@ -231,10 +304,22 @@ class Subsets<Row extends object, Key extends string | number> {
     const loaded = new Promise<void>((resolve, reject) => {
       waiter = { resolve, reject }
     })
-    const reach = { boundary: undefined, rows: 0 }
-    this.#subsets.set(options, { shown: [], wanted: [], keys: new Set(), reach, loaded, waiter })
+    const list = keyListOf(options.where)
+    const reach = this.#sharedReach(options, list) ?? { boundary: undefined, rows: 0, keys: MAX_KEYS }
+    const subset = { shown: [], wanted: [], keys: new Set(), list, reach, failure: undefined, loaded, waiter }
+    this.#subsets.set(options, subset)
     this.#schedule()
     return loaded
+  }
+
+  /** Finds the reach of the subsets for whose keys the same query of TanStack DB has asked. */
+  #sharedReach({ subscription, limit }: LoadSubsetOptions, list: KeyList | undefined): Reach | undefined {
+    if (!list || limit !== undefined) return undefined
+    for (const [other, subset] of this.#subsets) {
+      const isAlike = other.limit === undefined && subset.list?.name === list.name
+      if (isAlike && other.subscription === subscription) return subset.reach
+    }
+    return undefined
   }
 
   unload(options: LoadSubsetOptions): void {
@@ -266,20 +351,19 @@ class Subsets<Row extends object, Key extends string | number> {
   #update(): void {
     for (const { _shape: shape } of this.#followed.keys()) if (shape) this.#source.learn(shape)
     const arrived: Subset[] = []
-    const failures: unknown[] = []
+    const attempts = new Map<Reach, Attempt>()
     let hasShifted = false
     for (const [options, subset] of this.#subsets) {
-      const attempt = new Attempt(this.#source, this.#followed, subset.reach)
+      const attempt = attempts.get(subset.reach) ?? this.#attempt(options, subset)
+      attempts.set(subset.reach, attempt)
       subset.wanted = attempt.queries
-      try {
-        attempt.load(options)
-      } catch (error) {
-        if (subset.waiter) this.#subsets.delete(options)
-        else failures.push(error)
-        subset.waiter?.reject(error)
+      if (attempt.failure) {
+        this.#fail(options, subset, attempt.failure)
         continue
       }
       if (!attempt.hasArrived) continue
+      hasShifted ||= !!subset.failure
+      subset.failure = undefined
       subset.shown = attempt.queries
       if (subset.waiter) subset.reach.boundary = attempt.boundary
       arrived.push(subset)
@@ -295,13 +379,47 @@ class Subsets<Row extends object, Key extends string | number> {
       subset.waiter = undefined
     }
     // A window that cannot grow any more may have left its boundary behind.
-    if (hasShifted) this.#sync.invalidateLoadedSubsets()
-    this.#report(failures)
+    if (hasShifted) this.#sync.invalidateLoadedSubsets?.()
+    this.#reportRefusal()
   }
 
-  /** A subset that fails after it has loaded has no promise left, so the collection fails. */
-  #report(failures: readonly unknown[]): void {
-    const hasFailed = failures.length > 0
+  #attempt(options: LoadSubsetOptions, { list, reach }: Subset): Attempt {
+    const sharing = [...this.#subsets.values()].filter((other) => other.reach === reach)
+    const keys = new Set(sharing.flatMap((other) => other.list?.keys ?? []))
+    const attempt = new Attempt(this.#source, this.#followed, reach)
+    attempt.load(options, list && { ...list, keys: [...keys] })
+    return attempt
+  }
+
+  /**
+   * Rejects a new subset, or empties one whose query of TanStack DB is already open. A rejection
+   * would freeze that query with its rows, including those that are revoked later.
+   */
+  #fail(options: LoadSubsetOptions, subset: Subset, failure: unknown): void {
+    const { subscription } = options
+    const hasFailed = [...this.#subsets].some(([other, { failure }]) => failure && other.subscription === subscription)
+    if (subset.waiter && !hasFailed) {
+      this.#subsets.delete(options)
+      subset.waiter.reject(failure)
+      return
+    }
+    if (!hasFailed) {
+      console.error(failure)
+      // TanStack DB has no public way to fail one subscription. This event sets `lastSubsetError`.
+      const type = 'loadSubset:error'
+      const emitter = subscription as { emitInner?(type: string, event: object): void } | undefined
+      emitter?.emitInner?.(type, { type, subscription, options, error: failure })
+    }
+    subset.failure = failure
+    subset.shown = []
+    subset.waiter?.resolve()
+    subset.waiter = undefined
+  }
+
+  /** The collection fails while the server refuses all of its subsets. It has no rows by then. */
+  #reportRefusal(): void {
+    const failures = [...this.#subsets.values()].map(({ failure }) => failure)
+    const hasFailed = failures.length > 0 && failures.every((failure) => failure instanceof TidewireError)
     if (hasFailed === this.#hasFailed) return
     this.#hasFailed = hasFailed
     if (hasFailed) this.#sync.markError(failures[0])
@@ -340,9 +458,10 @@ class Subsets<Row extends object, Key extends string | number> {
     const before = this.#rows
     const now = this.#rowsOf([...this.#subsets.values()].flatMap(({ shown }) => shown))
     const gone = [...before].filter(([key]) => !now.has(key))
-    const changed = [...now].filter(([key, row]) => before.get(key) !== row)
-    if (!gone.length && !changed.length) return
+    // A query that replaces another has equal rows in other objects.
+    const changed = [...now].filter(([key, row]) => before.get(key) !== row && !hasSameValues(before.get(key), row))
     this.#rows = now
+    if (!gone.length && !changed.length) return
     const { begin, write, commit } = this.#sync
     begin()
     for (const [, value] of gone) write({ type: 'delete', value })
@@ -359,6 +478,11 @@ export function syncOnDemand<Row extends object, Key extends string | number>(
   getKey: (row: Row) => Key,
   sync: Sync<Row, Key>,
 ): SyncConfigRes {
+  if (!sync.invalidateLoadedSubsets) {
+    console.warn(
+      "tidewire: syncMode 'on-demand' needs @tanstack/db 0.15.1 or later; a query with a limit may lack rows",
+    )
+  }
   const subsets = new Subsets(new Source(client, query as QueryRef), getKey, sync)
   sync.markReady()
   return {
