@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/livehooks"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -81,7 +82,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		return nil, err
 	}
 	in.Hash ^= tp.generation // subscribers of the replaced query must not get its frames
-	id := ident{t: tp, text: in.Text}
+	id := ident{t: tp, text: in.Text, copy: livehooks.CopyOf(ctx)}
 	if tp.policy != nil || p.delegation != nil {
 		canonical := []byte("null")
 		if len(actor) > 0 {

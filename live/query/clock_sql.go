@@ -26,6 +26,8 @@ func (w *writer) timedLeaf(n *node) {
 	write := w.leaf
 	if k, ok := w.q.clockOf(n); ok {
 		write = func(n *node) { w.clockLeaf(n, k) }
+	} else if n.instants != nil {
+		write = w.instantTest
 	}
 	sub := w.q.timedScalar(n.col, n.col2)
 	if sub == nil {
@@ -104,11 +106,11 @@ func (w *writer) clockLeaf(n *node, k clock) {
 		return
 	}
 	value := w.captured(func() { w.column(n.col) })
+	first, last := w.present()
 	if k.reader != nil {
-		w.instantLeaf(n, k, value)
+		w.instantLeaf(n, k, value, first, last)
 		return
 	}
-	first, last := w.present()
 	compared := func(operator string, at time.Time) func() string {
 		return func() string {
 			v, _ := k.valueAt(at) // The compiler has tried it.
@@ -134,9 +136,8 @@ func comparison(o op, value string, notAfter, notBefore func() string) string {
 	return "(NOT " + comparison(o.negated(), value, notAfter, notBefore) + ")"
 }
 
-// instantLeaf is the SQL for [clockTest.holds].
-func (w *writer) instantLeaf(n *node, k clock, value string) {
-	began, ended := w.present()
+// instantLeaf is the SQL for [clockTest.holds]. The times from began to ended count as equal.
+func (w *writer) instantLeaf(n *node, k clock, value string, began, ended time.Time) {
 	first, last := k.shifted(began), k.shifted(ended)
 	instant := w.instantOf(n.col, k, value)
 	notAfter := func() string {
@@ -191,7 +192,7 @@ func (w *writer) instantOf(col int, k clock, value string) string {
 // instants cannot hold. They let an index on the column serve it. Nil means that there are none.
 func (w *writer) indexRanges(n *node, k clock, column string, now time.Time) (ranges []string) {
 	t, r := w.q.terms[n.col], k.reader
-	if t.source == nil || r.Digits || n.op == opNe || n.op == opDistinct {
+	if t.source == nil || r.Digits || now.Year() >= 9999 || n.op == opNe || n.op == opDistinct {
 		return nil
 	}
 	hasStart := !slices.Contains([]op{opLt, opLe}, n.op)

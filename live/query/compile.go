@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/internal/like"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -125,6 +126,8 @@ type node struct {
 	// clock is set if col2 is the clock and [Sets] can decide the leaf. Such a leaf is exact only
 	// in a watch, so that elsewhere a row is routed to a result whatever the time is.
 	clock *clockTest
+	// instants is set if arg is an instant, and reads the column's values as such.
+	instants *timeformat.Reader
 }
 
 // arg is a constant or a parameter, to be compared with a column of the type.
@@ -544,6 +547,9 @@ func (c *compiler) compare(left syntax.Operand, o op, right syntax.Operand) *nod
 		c.pair(n, left, right)
 	} else {
 		n.arg = c.arg(right, typ)
+	}
+	if strings.HasPrefix(n.arg.param, instantPrefix) {
+		return c.compareInstants(n)
 	}
 	if !n.exact {
 		return n

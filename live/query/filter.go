@@ -33,6 +33,9 @@ const (
 // filterPrefix begins the names of the parameters that hold the values of a filter.
 const filterPrefix = "filter."
 
+// instantPrefix begins the names of those parameters that are compared as instants.
+const instantPrefix = filterPrefix + "t"
+
 // filterOperators are the tests of a column. Each has the column and a parameter in its text.
 var filterOperators = map[string]string{
 	"not": "%s <> %s", "in": "%s IN %s", "notIn": "%s NOT IN %s",
@@ -124,8 +127,6 @@ func (p *filterParser) list(path, operator string, raw json.RawMessage, in *filt
 		if err != nil {
 			return nil, err
 		}
-		// The parentheses keep apart filters that a client takes for different ones, since it may
-		// subscribe to each result only once.
 		if parts != nil {
 			branches = append(branches, "("+strings.Join(parts, " AND ")+")")
 		}
@@ -193,6 +194,9 @@ func (p *filterParser) test(path, operator string, raw json.RawMessage, column f
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	name := filterPrefix + "v" + strconv.Itoa(p.tests)
+	if operator != "contains" && column.holdsUntypedTimes() && isInstant(value) {
+		name = instantPrefix + strconv.Itoa(p.tests)
+	}
 	p.values[name] = value
 	format := cmp.Or(filterOperators[operator], equalityFormat)
 	return []string{fmt.Sprintf(format, column.sql, "$"+name)}, nil

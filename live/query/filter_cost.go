@@ -74,7 +74,10 @@ func (s splitter) rereadChoices() (choices []string) {
 
 // formTesting returns the window of a filter that has one test, in the format of its operator.
 func (q *Query) formTesting(c offered.Column, format string) Window {
-	const value = "$" + filterPrefix + "v1"
+	value := "$" + filterPrefix + "v1"
+	if format == filterOperators["lt"] && (filterColumn{Column: c.Column}).holdsUntypedTimes() {
+		value = "$" + instantPrefix + "1"
+	}
 	own := q.offer.filter
 	if c.Include == "" {
 		return Window{filter: fmt.Sprintf(format, own.columns[c.Column.Name].sql, value)}

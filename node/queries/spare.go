@@ -74,8 +74,8 @@ func (s *subscription) SetSpare(end spare.End) {
 	s.queries.spares.all.Set(nil, s, end)
 }
 
-// displaceSpareOf ends the client's spare subscription to an entry, which it may hold only once. A
-// client cannot tell that two inputs, such as a missing member and null, select the same entry.
+// displaceSpareOf ends the client's spare subscription to an entry, so that this subscription needs
+// no copy of it: see [subscription.claim].
 func (s *subscription) displaceSpareOf(e *live.Entry) {
 	for _, other := range s.lists.all() {
 		if other != s && other.spare.Load() && other.held() == e {

@@ -41,6 +41,7 @@ type subscription struct {
 	have  []uint32        // the rows that it has from another result, likewise
 	shape bool            // the client wants to know the shape
 	rules *rules          // whose guard has allowed it
+	copy  int             // of the result that it reads: see [subscription.claim]
 	ended bool
 	stale bool // the client was last told that the entry is stale
 	said  bool // the client was told that it has subscribed
@@ -65,6 +66,7 @@ type subscription struct {
 // one sid takes the place of another, and the hub knows the client once.
 type lists struct {
 	aligning sync.Mutex // serializes enterAligned; taken before mu
+	claiming sync.Mutex // serializes claim; taken before mu
 	settling settling   // its lock is taken before mu
 
 	mu      sync.Mutex // guards below, and what the subscriptions hold
@@ -205,7 +207,7 @@ func (s *subscription) Begin(wire.Command) error {
 func (s *subscription) read() {
 	actor := attributes(s.client.Actor())
 	s.actor = actor
-	ctx := s.queries.ctx
+	ctx := livehooks.WithCopy(s.queries.ctx, s.copy)
 	s.readAsSpare = s.spare.Load()
 	if s.readAsSpare && !s.said {
 		ctx = livehooks.WithSpare(ctx)
@@ -248,14 +250,13 @@ func (s *subscription) enter(e *live.Entry, err error) {
 		e.Release()
 		s.read()
 		return
-	case s.subscribedElsewhere(e):
+	}
+	if !s.claim(e) {
 		e.Release()
-		s.fail(wire.Errorf(wire.CodeSubscriptionIDTaken, "the live query is subscribed with this input under another sid"))
+		s.copy++
+		s.read()
 		return
 	}
-	s.lists.mu.Lock()
-	s.entry = e
-	s.lists.mu.Unlock()
 	if !s.edits {
 		s.queries.plainReaders.add(e, 1)
 	}
@@ -290,12 +291,24 @@ func (s *subscription) fail(err error) {
 	}
 }
 
-// subscribedElsewhere reports whether the client gets an entry under another sid already. One that
-// it has left may still be on its way out.
-func (s *subscription) subscribedElsewhere(e *live.Entry) bool {
-	return slices.ContainsFunc(s.lists.all(), func(o *subscription) bool {
-		return o != s && o.held() == e && s.client.Holds(o)
-	})
+// claim makes an entry that of the subscription, unless the client gets it under another sid
+// already. A subscription that the client has left does not count.
+//
+// Two inputs, such as 10.5 and 10.50, can select one result, and a client cannot tell. Clients find
+// a frame's subscription by the entry's id, and each subscription has its own version and offer. So
+// the second subscription reads a copy of the result, whose id differs.
+func (s *subscription) claim(e *live.Entry) bool {
+	s.lists.claiming.Lock()
+	defer s.lists.claiming.Unlock()
+	for _, other := range s.lists.all() {
+		if other != s && other.held() == e && s.client.Holds(other) {
+			return false
+		}
+	}
+	s.lists.mu.Lock()
+	defer s.lists.mu.Unlock()
+	s.entry = e
+	return true
 }
 
 // fresh is the position of a subscriber that has nothing.

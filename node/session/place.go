@@ -153,7 +153,7 @@ func (s *Session) reserve(c wire.Command) (p *place, repeated bool, err error) {
 			return o, true, nil
 		case o.sid == c.SID:
 			return nil, false, wire.Errorf(wire.CodeSubscriptionIDTaken, "the sid is in use for another subscription")
-		case o.of == of && o.key == key:
+		case o.of == of && o.key == key && c.Query == "":
 			return nil, false, wire.Errorf(wire.CodeSubscriptionIDTaken, "this is subscribed under another sid")
 		case o.of == of:
 			same++

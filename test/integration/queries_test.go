@@ -370,9 +370,11 @@ func TestLiveQueriesAreRefusedWithACode(t *testing.T) {
 	}
 	c.query("1", "board", `{"list":"7"}`, "")
 	c.want("snapshot")
-	// the same result under another sid
-	c.send(`{"type":"subscribe","sid":"2","query":"board","input":{"list":"7"}}`)
-	c.wantRefused("SUBSCRIPTION_ID_TAKEN")
+	// the same input under another sid
+	c.query("2", "board", `{"list":"7"}`, "")
+	c.want("snapshot")
+	c.send(`{"type":"unsubscribe","sid":"2"}`)
+	c.want("unsubscribed")
 	c.send(`{"type":"subscribe","sid":"1","query":"board","input":{"list":"8"}}`)
 	c.wantRefused("SUBSCRIPTION_ID_TAKEN")
 	c.send(`{"type":"subscribe","sid":"1","channel":"open.a"}`)

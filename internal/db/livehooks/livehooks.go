@@ -77,3 +77,17 @@ func WithSpare(ctx context.Context) context.Context { return context.WithValue(c
 
 // IsSpare reports whether a context comes from [WithSpare].
 func IsSpare(ctx context.Context) bool { return ctx.Value(spareKey{}) != nil }
+
+type copyKey struct{}
+
+// WithCopy asks for the nth copy of a result, which is an entry with an id of its own. Copy 0 is
+// the result itself.
+func WithCopy(ctx context.Context, n int) context.Context {
+	return context.WithValue(ctx, copyKey{}, n)
+}
+
+// CopyOf returns the number that [WithCopy] has set, or 0.
+func CopyOf(ctx context.Context) int {
+	n, _ := ctx.Value(copyKey{}).(int)
+	return n
+}
