@@ -13,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
@@ -134,19 +135,26 @@ func (d *declarations) newDeclarationCheck(ctx context.Context, db *survey.Datab
 func (c *declarationCheck) run() []RowSecurityWarning {
 	for _, entity := range c.entities {
 		if !entity.Unfiltered && entity.ImportedPolicies == "" {
-			c.checkEntity(entity)
+			c.attempt("entity", entity.Name, func() { c.checkEntity(entity) })
 		}
 	}
 	for _, tp := range c.templates {
-		c.checkQuery(tp)
+		c.attempt("query", tp.def.Name, func() { c.checkQuery(tp) })
 	}
 	for name, w := range c.declared.policies.Writes() {
-		c.checkWrite(name, w)
+		c.attempt("mutation", name, func() { c.checkWrite(name, w) })
 	}
 	slices.SortFunc(c.found, func(a, b RowSecurityWarning) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Message, b.Message))
 	})
 	return slices.Compact(c.found)
+}
+
+// attempt checks one declaration, and reports it as unchecked if the check panics.
+func (c *declarationCheck) attempt(kind, name string, check func()) {
+	for _, f := range finding.Attempt("row security", check) {
+		c.found = append(c.found, RowSecurityWarning{kind, name, RowSecurityFinding{f.Code, f.Message, f.Fix}})
+	}
 }
 
 // reportBypass reports a table if it has policies. Many applications enable row-level security

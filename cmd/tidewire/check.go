@@ -13,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -50,7 +51,9 @@ func (c *checkCmd) Run(ctx context.Context, p *program) error {
 	if err := errors.Join(invalid, checkDeclarations(cfg), errors.Join(names.Errors()...)); err != nil {
 		return source.locate(p, err)
 	}
-	found := slices.Concat(checks.OfFile(ctx, s, cfg), accesslint.AmbiguousIncludes(cfg), names.Undecided())
+	var ambiguous []finding.Finding
+	unchecked := finding.Attempt("configuration", func() { ambiguous = accesslint.AmbiguousIncludes(cfg) })
+	found := slices.Concat(checks.OfFile(ctx, s, cfg), ambiguous, unchecked, names.Undecided())
 	for _, f := range found {
 		fmt.Fprint(p.stdout, f.Text())
 	}

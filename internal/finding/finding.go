@@ -43,6 +43,23 @@ func Warn(code, subject, message, fix string) Finding {
 	return Finding{Code: code, Severity: Warning, Subject: subject, Message: message, Fix: fix}
 }
 
+// CodeIncomplete means that something which the server needs could not be checked.
+const CodeIncomplete = "CHECK_INCOMPLETE"
+
+// Attempt runs a check, and returns a finding if the check panics. A check only gives advice, so a
+// defect in it must not end the program.
+func Attempt(subject string, check func()) (unchecked []Finding) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			message := fmt.Sprintf("%s: a check ended with an internal error: %v", subject, cause)
+			const fix = "report this defect of Tidewire together with your configuration"
+			unchecked = append(unchecked, Warn(CodeIncomplete, subject, message, fix).As(Unknown))
+		}
+	}()
+	check()
+	return nil
+}
+
 // As returns the finding with another severity.
 func (f Finding) As(severity Severity) Finding {
 	f.Severity = severity

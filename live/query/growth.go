@@ -116,7 +116,7 @@ func (s *costSurvey) causeOf(q *Query, w *Watch, usual rulecost.Cause) rulecost.
 	switch {
 	case slices.ContainsFunc(q.watches, isSet):
 		return rulecost.NamedSet
-	case s.whole.Definition.Derived() && s.whole.Aggregation() == nil:
+	case s.whole.Definition.Derived(): // Its terms describe the result, so fansOut cannot follow them.
 		return rulecost.Totals
 	case w.fansOut(q):
 		return rulecost.WideLink

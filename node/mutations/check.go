@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -49,10 +50,16 @@ func (ms *Mutations) checkOne(ctx context.Context, d *declared, shown *exposure.
 			return err
 		}
 	}
-	if d.write != nil {
+	if d.write == nil {
+		return nil
+	}
+	unchecked := finding.Attempt(d.Name, func() {
 		for _, mistake := range d.write.Lint() {
 			ms.Logger.Warn("mutation may be declared incorrectly", "mutation", d.Name, "reason", mistake)
 		}
+	})
+	for _, f := range unchecked {
+		f.Log(ms.Logger, "mutation could not be checked")
 	}
 	return nil
 }

@@ -79,8 +79,13 @@ func (a *API) analyze(r *http.Request) map[string]analysis {
 					result.Inputs = append(result.Inputs, p.Name)
 				}
 			}
-			result.Plan = advise.Plan(q)
-			result.found, err = advisor.Check(ctx, q)
+			unchecked := finding.Attempt("advice", func() {
+				result.Plan = advise.Plan(q)
+				result.found, err = advisor.Check(ctx, q)
+			})
+			if unchecked != nil {
+				result.Error = unchecked[0].Message
+			}
 		}
 		for _, f := range result.found {
 			result.Advice = append(result.Advice, adviceJSON{f.Subject, f.Message, f.Fix, f.Severity == finding.Warning})

@@ -20,7 +20,7 @@ func (tr *trial) checkSharing() {
 	tr.counts.SharedResults += shared
 	for _, v := range tr.viewers {
 		seesBoard := tr.queries[v.query].Name == "board" && tr.expected(v, 0) != "[]"
-		if tr.shareable && !tr.sharesKeys && tr.form == handWritten && tr.failing == nil && seesBoard && shared == 0 {
+		if tr.shareable && !tr.sharesKeys && !tr.timed && tr.form == handWritten && tr.failing == nil && seesBoard && shared == 0 {
 			tr.fail(v, "no result is shared")
 		}
 	}

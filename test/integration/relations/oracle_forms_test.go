@@ -43,10 +43,14 @@ const (
 
 // entity returns the declaration of a table.
 func (tr *trial) entity(table string) live.Entity {
-	if tr.form == handWritten {
-		return live.Entity{Name: table, From: table, Visible: tr.rules[table]}
+	e := live.Entity{Name: table, From: table, Visible: tr.rules[table]}
+	if tr.form != handWritten {
+		e = live.Entity{Name: table, From: table, RowSecurity: true, EvaluatePolicies: tr.form == evaluated}
 	}
-	return live.Entity{Name: table, From: table, RowSecurity: true, EvaluatePolicies: tr.form == evaluated}
+	if tr.timed {
+		e.Columns = columnsOf(table)
+	}
+	return e
 }
 
 // createPolicies gives the database the rules as policies, unless they are hand-written.
@@ -83,7 +87,7 @@ type policyWriter struct {
 }
 
 func (p *policyWriter) add(format string, args ...any) {
-	p.statements = append(p.statements, strings.ReplaceAll(fmt.Sprintf(format, args...), "$actor.id", "actor()"))
+	p.statements = append(p.statements, strings.NewReplacer("$actor.id", "actor()", "$now", "now()").Replace(fmt.Sprintf(format, args...)))
 }
 
 var (

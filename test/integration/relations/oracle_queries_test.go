@@ -274,7 +274,7 @@ func (o *oracleSQL) forAll(expression string) string {
 			asks = append(asks, fmt.Sprintf("SELECT %d AS actor, %s AS p", actor, o.idLiteral(input)))
 		}
 	}
-	expression = strings.NewReplacer("$actor.id", "ask.actor", "$p", "ask.p").Replace(expression)
+	expression = strings.NewReplacer("$actor.id", "ask.actor", "$p", "ask.p", "$now", "CURRENT_TIMESTAMP").Replace(expression)
 	return "SELECT CAST(" + expression + " AS text) FROM (" + strings.Join(asks, " UNION ALL ") + ") ask ORDER BY ask.actor, ask.p"
 }
 

@@ -31,6 +31,8 @@ type workspace struct {
 	hasExactKeys bool
 	// joinsExactly means that such ids have foreign keys, which includes and IN VISIBLE follow.
 	joinsExactly bool
+	// timed means that each table has [endsColumn], which its entity hides.
+	timed bool
 	// stamp counts the statements that write. Each stores it in the column v of its rows.
 	stamp  int
 	issues int // that newIssue has made

@@ -24,11 +24,9 @@ import (
 // which TIDEWIRE_TEST_SEED makes it the first.
 func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
 	runTrials(t, []string{"sqlite", "postgres", "translated", "evaluated"}, func(tr *trial, seed uint64, rounds int) {
-		tr.workspace = newWorkspace(testenv.NewRand(seed, 2), tr.db.Engine(), seed%3 != 0)
-		if seed%3 == 1 { // The shortest run must have the most usual rule of a child.
-			tr.rules["comment"] = "issue_id IN VISIBLE issue"
-		}
-		tr.prepare(tr.randomQueries)
+		var queries func() []query.Definition
+		tr.workspace, queries = generateWorkspace(seed, tr.db.Engine())
+		tr.prepare(queries)
 		tr.run(rounds)
 	})
 }

@@ -88,7 +88,7 @@ func (x *examination) tableNamed(ctx context.Context, name string) *row.Table {
 func OpensAccess(f finding.Finding) bool {
 	switch f.Code {
 	case accesslint.CodeEscalation, accesslint.CodeReference, accesslint.CodeUnruled, accesslint.CodeForbidden, accesslint.CodeUnbounded,
-		accesslint.CodeLeak, accesslint.CodeSecondEntity, accesslint.CodeWider, accesslint.CodeDenyList, server.CodeKeyUnknown:
+		accesslint.CodeLeak, accesslint.CodeSecondEntity, accesslint.CodeWider, accesslint.CodeDenyList, server.CodeKeyUnknown, CodeIncomplete:
 		return true
 	}
 	return isPlainLeak(f)

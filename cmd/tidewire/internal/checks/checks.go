@@ -117,6 +117,6 @@ type Probing struct {
 func All(ctx context.Context, s *server.Server, cfg config.Config, probing Probing, report Report) {
 	x := &examination{report: report, server: s, cfg: cfg, probing: probing}
 	x.run(ctx, func(c check) bool { return !c.needsAny(database) })
-	x.inspectDatabase(ctx)
+	x.attempt("database", func() { x.inspectDatabase(ctx) })
 	x.reportTimeLimit(server.TimeLimitFix)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // CodeIncomplete means that something which the server needs could not be checked.
-const CodeIncomplete = "CHECK_INCOMPLETE"
+const CodeIncomplete = finding.CodeIncomplete
 
 // These codes mean that a statement of a check has failed.
 const (
@@ -68,9 +68,14 @@ func (x *examination) run(ctx context.Context, selected func(check) bool) {
 	for _, c := range list {
 		applies := x.postgres != nil || !c.needsAny(onPostgres)
 		if applies && selected(c) {
-			c.run(x, ctx)
+			x.attempt("configuration", func() { c.run(x, ctx) })
 		}
 	}
+}
+
+// attempt makes a check, and reports it as unfinished if it panics.
+func (x *examination) attempt(subject string, check func()) {
+	x.found(finding.Attempt(subject, check)...)
 }
 
 // isLate reports whether the checks of the database now fail for no reason of their own.

@@ -68,7 +68,13 @@ func ofRunning(ctx context.Context, s *server.Server, cfg config.Config, declare
 	var found collector
 	x := &examination{report: &found, server: s, cfg: cfg, db: s.Database(), node: s.Node}
 	x.late = func() error { return server.ReachedLimit(ctx) }
-	served, err := declared.Served(ctx, s.Node, cfg)
+	x.attempt("database", func() { x.inspectRunning(ctx, declared) })
+	x.reportTimeLimit("run tidewire doctor, or reload when the database is less busy")
+	return found
+}
+
+func (x *examination) inspectRunning(ctx context.Context, declared server.Declared) {
+	served, err := declared.Served(ctx, x.node, x.cfg)
 	if err != nil {
 		x.failDatabase(err)
 	}
@@ -76,7 +82,5 @@ func ofRunning(ctx context.Context, s *server.Server, cfg config.Config, declare
 	due := func(c check) bool { return c.needsAny(database) && !c.needsAny(probe) && !c.watched }
 	// The node decides about access, so it must never plan from a prefetched copy of the catalog.
 	x.run(ctx, func(c check) bool { return due(c) && c.needsAny(node) })
-	x.run(server.Prefetch(ctx, x.db, cfg), func(c check) bool { return due(c) && !c.needsAny(node) })
-	x.reportTimeLimit("run tidewire doctor, or reload when the database is less busy")
-	return found
+	x.run(server.Prefetch(ctx, x.db, x.cfg), func(c check) bool { return due(c) && !c.needsAny(node) })
 }

@@ -21,9 +21,11 @@ func (x *examination) queries(ctx context.Context) {
 	advisor := advise.New(x.db)
 	unique := sync.OnceValue(func() uniqueKeys { return readUniqueKeys(ctx, x.db) })
 	for _, q := range x.declared.Plans {
-		x.timeInputs(q)
-		x.assumedInterval(x.cfg, q)
-		x.plan(ctx, advisor, q, unique)
+		x.attempt(fmt.Sprintf("query %q", q.Definition.Name), func() {
+			x.timeInputs(q)
+			x.assumedInterval(x.cfg, q)
+			x.plan(ctx, advisor, q, unique)
+		})
 	}
 	x.responseNeeds(ctx, advisor)
 }
