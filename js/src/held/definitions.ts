@@ -1,5 +1,6 @@
 import type { RecordId, RecordRef } from '../write/tx.js'
 import type { ColumnType, Order } from '../match/index.js'
+import { withoutEmptyFields } from '../query/empty-fields.js'
 import type { Shape } from '../socket/frames.js'
 
 /** What a channel carries. A member left out is `unknown`. */
@@ -101,7 +102,7 @@ export function defineChannel<const Pattern extends string>(pattern: Pattern): C
  * ```
  */
 export function defineQuery<Input = QueryInput, Row = AnyRow>(query: string, options?: Pick<QueryRef, 'shape' | 'fingerprint' | 'template' | 'reserved'>): QueryDefinition<Input, Row> {
-  return ((input?: QueryInput) => ({ query, input, ...options })) as never
+  return ((input?: QueryInput) => ({ query, input: withoutEmptyFields(input), ...options })) as never
 }
 
 /**

@@ -14,6 +14,8 @@ import type { Shape } from '../socket/frames.js'
 import { isTemporary } from '../write/temporary.js'
 import type { Columns } from '../write/tx.js'
 import { readsOf } from './conditions.js'
+import { INSTANT_PARAM } from './guess.js'
+import { isInstant } from './spelling.js'
 
 type Template = QueryRef['template']
 
@@ -117,10 +119,12 @@ class FilterReader {
     const isValid =
       Array.isArray(values) && values.length <= MAX_VALUES && values.every((one) => fits(this.#engine, type, one))
     if (!isValid || !isDecidable(type, op)) return this.#giveUp()
-    const param = `${FILTER_PARAM}v${this.#tests}`
+    // Only the server knows which columns of SQLite hold times.
+    const isTime = this.#engine === 'sqlite' && op !== 'substring' && !takesList && isInstant(value)
+    const param = `${isTime ? INSTANT_PARAM : `${FILTER_PARAM}v`}${this.#tests}`
     this._values[param] = value
     if (takesList) return [{ op, column, list: param }]
-    return [{ op, column, param, ...(op === 'substring' && { exact: false }) }]
+    return [{ op, column, param, ...((op === 'substring' || isTime) && { exact: false }) }]
   }
 }
 

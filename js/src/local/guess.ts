@@ -19,9 +19,25 @@ function folded(text: unknown, { engine, columns }: Predicate, column = ''): str
   return isAscii ? String(text).replace(/[A-Z]+/g, (letters) => letters.toLowerCase()) : String(text).toLowerCase()
 }
 
+/** The names of the parameters that a filter on SQLite compares as instants begin with this. */
+export const INSTANT_PARAM = 'filter.t'
+
+/** Returns the Unix milliseconds of a time in one of SQLite's usual forms, or NaN. */
+function millisOf(time: unknown): number {
+  if (typeof time === 'number') return time < 1e10 ? time * 1000 : time
+  const text = String(time).replace(' ', 'T')
+  return Date.parse(/T[\d:.]+$/.test(text) ? `${text}Z` : text)
+}
+
 function relax(node: PredicateNode, where: Predicate, params: Columns, row: Columns): PredicateNode {
   if (node.search) return { op: 'const', value: searchFor(node.search, params)(row) }
   const [text, part] = [row[node.column ?? ''], params[node.param ?? '']]
+  if (node.param?.startsWith(INSTANT_PARAM) && text !== undefined) {
+    const difference = millisOf(text) - millisOf(part)
+    // Each operator has the signs of the outcomes for which it holds, as in <= and <>.
+    const sign = ['<', '=', '>'][Math.sign(difference) + 1]
+    return { op: 'const', value: !!sign && node.op.includes(sign) }
+  }
   if (node.op.endsWith('substring') && text !== undefined) {
     const found = folded(text, where, node.column).includes(folded(part, where, node.column))
     return { op: 'const', value: text !== null && part !== null && found === (node.op === 'substring') }

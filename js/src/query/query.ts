@@ -6,6 +6,7 @@ import { createRepair } from '../held/repair.js'
 import type { Link } from '../link.js'
 import { decode, type Origin, type PartFrame, type RowsFrame, type ServerFrame, type Shape, type SnapshotFrame } from '../socket/frames.js'
 import { withPart } from '../socket/parts.js'
+import type { Entry } from '../socket/queue.js'
 import { createTimer } from '../socket/timer.js'
 import { canonical } from './checksum.js'
 import type { Hub } from './hub.js'
@@ -45,6 +46,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   let offered: List | undefined // the rows of another window, to which the next snapshot may refer
   let spare = false // the server was last told that it may end the subscription
   let askedAsSpare = false // so was the last subscribe, which the server then refuses more readily
+  let opening: Entry | undefined // the subscribe that has begun this subscription
   let denial: TidewireError | undefined // of a policy, while the server keeps the subscription
 
   const patience = createTimer()
@@ -59,12 +61,14 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       name,
       _wanted: (): number => +(listening > 0 || self._kept),
       _ask(level) {
-        if (level) ask(true)
-        else {
+        if (level) return ask(true)
+        // A dragged slider opens queries faster than the server takes them.
+        const wasSent = !opening || !queue._withdraw(opening)
+        if (wasSent) {
           queue._control({ type: 'unsubscribe', sid })
           leaving++
-          cut()
         }
+        cut()
       },
       _use: use,
       _show: show,
@@ -105,7 +109,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     const offer = first ? (afresh ? own : hub._windowOf(name, listName)) : undefined
     if (first) offered = offer
     spare = askedAsSpare = self._kept
-    queue._control(
+    const request = queue._control(
       {
         type: 'subscribe',
         sid,
@@ -124,6 +128,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       },
       hold._refused,
     )
+    if (first) opening = request
     show()
   }
 

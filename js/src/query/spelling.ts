@@ -1,6 +1,6 @@
 /**
- * Gives equal filters and sorts one spelling. The server counts them as one input, and a connection
- * may subscribe to an input only once. Whatever is invalid stays, so that the server reports it.
+ * Gives equal filters and sorts one spelling, so that they share a subscription and a stored list.
+ * Whatever is invalid stays, so that the server reports it.
  */
 import type { QueryInput } from '../held/definitions.js'
 import { canonical } from './checksum.js'

@@ -13,6 +13,8 @@ export interface Sink {
 export interface Entry {
   /** It may be replaced until it is sent. */
   _text: string
+  /** Of a control frame: its subscription. */
+  readonly _sid?: string | undefined
   _sent?(): void
   /** While true it keeps its place, and others pass it. */
   _held?(): boolean
@@ -111,10 +113,22 @@ export function createQueue(capacity = 256) {
      * Queues a control frame, or its text. Without a connection it is dropped; one that is too
      * large fails.
      */
-    _control(frame: ClientFrame | string, _failed?: (error: TidewireError) => void): void {
-      if (!current) return
-      control.push({ _text: typeof frame === 'string' ? frame : JSON.stringify(frame), _failed })
+    _control(frame: ClientFrame | string, _failed?: (error: TidewireError) => void): Entry {
+      const entry = { _text: typeof frame === 'string' ? frame : JSON.stringify(frame), _sid: (frame as { readonly sid?: string }).sid, _failed }
+      if (!current) return entry
+      control.push(entry)
       flush()
+      return entry
+    },
+
+    /**
+     * Takes back a subscribe that is still queued, with the later frames of its subscription.
+     * Returns whether it did: the server then never hears of that subscription.
+     */
+    _withdraw(subscribe: Entry): boolean {
+      const at = control.indexOf(subscribe)
+      if (at >= 0) control = control.filter(({ _sid }, i) => i < at || _sid !== subscribe._sid)
+      return at >= 0
     },
 
     /**

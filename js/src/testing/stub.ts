@@ -1,6 +1,7 @@
 import type { AnyRow, QueryRef } from '../held/definitions.js'
 import { canonical } from '../query/checksum.js'
 import { digest, fromSnapshot } from '../query/list.js'
+import { spellInput } from '../query/spelling.js'
 import type { WebSocketLike } from '../socket/connection.js'
 import type { Shape, WireMember } from '../socket/frames.js'
 import { StubStreams } from './stub-streams.js'
@@ -39,7 +40,8 @@ const SESSION = 'test-session'
 const SETTLE_TICKS = 256
 const UNLIMITED = { framesPerSecond: 1e9, frameBurst: 1e9 }
 
-const keyOf = (query: string, input: unknown = {}) => canonical(JSON.parse(JSON.stringify([query, input])))
+const keyOf = (query: string, input: unknown = {}, reserved?: readonly string[]) =>
+  canonical([query, spellInput(JSON.parse(JSON.stringify(input)), reserved)])
 
 /** The server's side of a test client: it answers from fixtures, in microtasks. */
 export class StubServer {
@@ -91,7 +93,7 @@ export class StubServer {
   }
 
   _setQuery(ref: QueryRef<unknown> | string, fixture: QueryFixture): void {
-    const key = typeof ref === 'string' ? ref : keyOf(ref.query, ref.input)
+    const key = typeof ref === 'string' ? ref : keyOf(ref.query, ref.input, ref.reserved)
     this.#queries.set(key, { ...this.#queries.get(key), ...fixture })
     for (const one of this.#subscriptions.values()) {
       if (one.query && (one.query === key || keyOf(one.query, one.input) === key)) this.#answerQuery(one, one.query)
