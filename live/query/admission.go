@@ -120,7 +120,7 @@ func (c *compiler) noteAlternatives(l syntax.Logical) {
 // unpinPatterns keeps the inputs that are also patterns, for which no column can stand.
 func (c *compiler) unpinPatterns(where syntax.Expr) {
 	for _, t := range syntax.All[syntax.Test](where) {
-		if t.Op != "like" && t.Op != "ilike" && !t.Left.Calls("contains") && !t.Left.Calls("search") {
+		if t.Op != "like" && t.Op != "ilike" && !t.Left.Function().TakesPattern {
 			continue
 		}
 		for _, o := range syntax.All[syntax.Operand](t) {

@@ -70,7 +70,7 @@ func (r Rule) Check() error {
 			return fmt.Errorf("%w: argument %q is reserved or repeated", ErrDefinition, name)
 		}
 	}
-	if name := strings.ToLower(r.Name); syntax.IsReserved(name) || name == "array" || slices.Contains(functionNames, name) {
+	if name := strings.ToLower(r.Name); syntax.IsReserved(name) || name == "array" || syntax.FunctionNamed(name).Reserved {
 		return fmt.Errorf("%w: %q is a keyword or a function", ErrDefinition, r.Name)
 	}
 	_, err := parseWhere("where", r.Where)

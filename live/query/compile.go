@@ -281,13 +281,16 @@ func (c *compiler) test(t syntax.Test, not bool) *node {
 	not = not != t.Not
 	c.spend(1+len(t.Args), t.Pos)
 	if t.Op == "" {
-		if t.Left.Calls("contains") {
+		function := t.Left.Function()
+		if !function.Reserved {
+			if n := c.rule(t.Left, not); n != nil {
+				return n
+			}
+		}
+		switch function.Name {
+		case "contains":
 			return c.substring(t.Left, not)
-		}
-		if n := c.rule(t.Left, not); n != nil {
-			return n
-		}
-		if t.Left.Calls("search") { // a declared rule of that name comes first
+		case "search":
 			return c.search(t.Left, not)
 		}
 	}

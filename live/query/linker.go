@@ -85,11 +85,11 @@ func (l *linker) operand(o syntax.Operand) {
 		l.selection(o.Call.Scalar)
 	}
 	name := o.Call.Name
-	if syntax.IsOperator(name) || slices.Contains(slices.Concat(functionNames, []string{"::", "array", "select"}), name) {
+	if syntax.IsOperator(name) || o.Function().Reserved || slices.Contains([]string{"::", "array", "select"}, name) {
 		return
 	}
 	rule, declared := l.catalog.Rules[name]
-	l.require(declared || name == "search", "rule "+name)
+	l.require(declared || o.Function().Name != "", "rule "+name)
 	l.condition("rule "+name, rule.Where)
 }
 

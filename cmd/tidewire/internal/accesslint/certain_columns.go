@@ -82,16 +82,16 @@ func (f inputFilter) selectsAnyRow(where syntax.Expr) bool {
 
 // satisfies reports whether a test only compares inputs with one shown column, or with literals.
 func (f inputFilter) satisfies(t syntax.Test) bool {
-	isSearch := t.Left.Calls("search") // An empty search finds every row.
+	findsAll := t.Left.Function().EmptyMatchesAll
 	var inputs, columns, literals int
 	for _, o := range syntax.All[syntax.Operand](t) {
 		switch {
-		case o.Calls("search"), o.Calls("contains"), o.Calls("lower"):
+		case o.Function().ReachesAll:
 		case o.Call != nil, o.IsNow(), o.Kind == syntax.IsParam && isActor("$"+o.Text):
 			return false
 		case o.Kind == syntax.IsParam:
 			inputs++
-		case isSearch:
+		case findsAll:
 		case o.Kind != syntax.IsColumn:
 			literals++
 		case !entityShows(f.entity, o.Text), f.mayBeNull(o.Text):

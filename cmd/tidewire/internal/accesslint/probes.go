@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/internal/finding"
 )
 
@@ -20,10 +21,13 @@ var (
 	keywords  = strings.Fields(`all and any array as asc between by case cast collate current_date current_time current_timestamp
 		desc distinct else end escape exists false from ilike in interval is join like not null on or select set then true
 		union visible when where`)
-	// searching are the operators with which a client finds a value in few steps, without guessing
-	// it.
-	searching = []string{"<", "<=", ">", ">=", "like", "ilike", "contains", "search"}
 )
+
+// isSearching reports whether a token is an operator or a function with which a client finds a
+// value in few steps, without guessing it.
+func isSearching(token string) bool {
+	return slices.Contains([]string{"<", "<=", ">", ">=", "like", "ilike"}, token) || syntax.FunctionNamed(token).Searches
+}
 
 // source is a table that a condition can name.
 type source struct {
@@ -196,7 +200,7 @@ func (p *prober) test(c condition, scopes [][]source, alone bool) {
 	if input < 0 {
 		return
 	}
-	searches := slices.ContainsFunc(outer, func(t string) bool { return slices.Contains(searching, t) })
+	searches := slices.ContainsFunc(outer, isSearching)
 	for i := range outer {
 		if !outer.isColumn(i) {
 			continue
@@ -263,7 +267,7 @@ func (p *prober) subquery(sub, outer condition, scopes [][]source) {
 		p.condition(c, scopes, len(conditions) == 1 && slices.Contains(outer, "exists"))
 	}
 	if slices.ContainsFunc(outer, isInput) {
-		comparison := slices.DeleteFunc(slices.Clone(outer), func(t string) bool { return !isInput(t) && !slices.Contains(searching, t) })
+		comparison := slices.DeleteFunc(slices.Clone(outer), func(t string) bool { return !isInput(t) && !isSearching(t) })
 		p.test(slices.Concat(head[0], condition{","}, comparison), scopes, len(conditions) == 0)
 	}
 }
