@@ -31,6 +31,7 @@ const PROGRAMS = [
       'documents',
       'documents-*',
       'durable-chat',
+      'filter-bar',
       'guide-rules',
       'guide-schema-changes',
       'predictions',
