@@ -513,6 +513,25 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
     await children().toEqual([leaf])
   })
 
+  it('restores a page without what was trashed before it', async () => {
+    const add = (id: string, parent: string | null) => write('addPage', { id, org: 'a', parent, title: id })
+    const pages = [add('staff', null), add('holidays', 'staff'), add('salaries', 'staff'), add('bonuses', 'salaries')]
+    for (const one of pages) await owner.expectAllowed(one)
+    const trashed = () => app.sql(`SELECT id FROM pages WHERE deleted_at IS NOT NULL ORDER BY id`)
+
+    expect(await owner.expectAllowed(write('trashPage', { id: 'salaries' }))).toEqual({ count: 2 })
+    // The parent follows as soon as the next millisecond begins, so whole seconds would not do.
+    const trashedAt = Date.now()
+    await expect.poll(Date.now).toBeGreaterThan(trashedAt)
+    await owner.expectAllowed(write('trashPage', { id: 'staff' }))
+    await owner.expectAllowed(write('restorePage', { id: 'staff' }))
+    expect(await trashed()).toEqual([{ id: 'bonuses' }, { id: 'salaries' }])
+    await watch(owner, 'children', { parent: 'staff' })().toEqual(['holidays'])
+
+    expect(await owner.expectAllowed(write('restorePage', { id: 'salaries' }))).toEqual({ count: 2 })
+    expect(await trashed()).toEqual([])
+  })
+
   it('passes access down a tree of pages, which never has a cycle', async () => {
     const writer = await member('writer', 'viewer')
     const add = (id: string, parent: string | null) => write('addPage', { id, org: 'a', parent, title: id })
