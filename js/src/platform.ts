@@ -6,6 +6,9 @@
 /** Whether this is the build for React Native. */
 export const IS_NATIVE: boolean = false
 
+/** Whether this is React Native on Android, whose storage is small. */
+export const isAndroid = (): boolean => false
+
 /** Whether the program belongs to one user. A server that renders pages has many. */
 export const hasOneUser = (): boolean => !!globalThis.document
 

@@ -1,7 +1,8 @@
 // These classes stand for the native networking of a phone.
 import { WebSocket as NodeWebSocket } from 'ws'
 
-export type Network = 'works' | 'hangs' | 'fails'
+/** A network that loses requests carries only sockets. */
+export type Network = 'works' | 'loses requests' | 'hangs' | 'fails'
 
 /** Returns the networking globals of an application. They fall silent when `ended` aborts. */
 export function networkGlobals(network: Network, ended: AbortSignal) {
@@ -69,5 +70,6 @@ export function networkGlobals(network: Network, ended: AbortSignal) {
     }
   }
 
-  return { WebSocket: network === 'works' ? WorkingSocket : DeadSocket, XMLHttpRequest }
+  const hasSockets = network === 'works' || network === 'loses requests'
+  return { WebSocket: hasSockets ? WorkingSocket : DeadSocket, XMLHttpRequest }
 }

@@ -202,3 +202,28 @@ it("the guide's client keeps a write of a user who has never connected, and sign
   await second.idle()
   expect(results()).toEqual([])
 })
+
+it('a user function that throws leaves the user to the server', async () => {
+  const { phone, user } = await usedPhone()
+  function locked(): string {
+    throw new Error('User interaction is not allowed')
+  }
+  const { add, drain } = open(phone.launch('works'), user, { user: locked })
+  add('new')
+  await drain()
+  expect(savedBy(user)).toEqual(['old', 'new'])
+})
+
+it("the guide's client connects on a locked iPhone", async () => {
+  const { phone, user } = await usedPhone()
+  phone.system = 'ios'
+  const first = phone.launch('hangs')
+  await first.load('./guide').signIn(user, sign({ sub: user, org: 'north' }))
+  await first.close()
+
+  phone.isLocked = true
+  const second = phone.launch('works')
+  const { connected, texts } = show(second, second.load('./guide').client)
+  await connected()
+  expect(texts()).toEqual(['old'])
+})

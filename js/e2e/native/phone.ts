@@ -4,10 +4,16 @@ import { onTestFinished } from 'vitest'
 import { type Load, runBundle } from './bundle.js'
 import { type Network, networkGlobals } from './network.js'
 
+// On Android, AsyncStorage holds this many bytes, and cannot read back a larger value than this.
+const ANDROID_CAPACITY = 6 * 2 ** 20
+const ANDROID_READABLE = 2 * 2 ** 20
+
 export class Phone {
   readonly url: string
   readonly items = new Map<string, string>()
-  readonly keychain = new Map<string, string>()
+  readonly keychain = new Map<string, { value: string; isReadableWhenLocked: boolean }>()
+  system: 'android' | 'ios' = 'android'
+  isLocked = false
   /** The storage rejects a write that would make it hold more characters. */
   capacity = Number.POSITIVE_INFINITY
 
@@ -18,6 +24,29 @@ export class Phone {
   /** Returns all stored values as one text. */
   stored(): string {
     return [...this.items.values()].join('')
+  }
+
+  getItem(key: string): string | null {
+    const value = this.items.get(key) ?? null
+    if (this.system === 'android' && Buffer.byteLength(value ?? '') > ANDROID_READABLE) {
+      throw new Error('Row too big to fit into CursorWindow')
+    }
+    return value
+  }
+
+  setItem(key: string, value: string): void {
+    const items = [...new Map(this.items).set(key, value)]
+    const characters = items.reduce((sum, [, text]) => sum + text.length, 0)
+    const bytes = items.flat().reduce((sum, text) => sum + Buffer.byteLength(text), 0)
+    const isFull = characters > this.capacity || (this.system === 'android' && bytes > ANDROID_CAPACITY)
+    if (isFull) throw new Error('database or disk is full')
+    this.items.set(key, value)
+  }
+
+  getSecret(key: string): string | null {
+    const secret = this.keychain.get(key)
+    if (this.isLocked && secret?.isReadableWhenLocked === false) throw new Error('User interaction is not allowed')
+    return secret?.value ?? null
   }
 
   launch(network: Network, globals: object = {}): Application {
@@ -46,15 +75,10 @@ export class Application {
 
   /** This stands for `AsyncStorage`. Each call takes effect in a later task. */
   readonly storage = {
-    getItem: (key: string) => this.#call(() => this.phone.items.get(key) ?? null),
+    getItem: (key: string) => this.#call(() => this.phone.getItem(key)),
     removeItem: (key: string) => this.#call(() => this.phone.items.delete(key)),
     getAllKeys: () => this.#call(() => [...this.phone.items.keys()]),
-    setItem: (key: string, value: string) =>
-      this.#call(() => {
-        const growth = value.length - (this.phone.items.get(key)?.length ?? 0)
-        if (this.phone.stored().length + growth > this.phone.capacity) throw new Error('database or disk is full')
-        this.phone.items.set(key, value)
-      }),
+    setItem: (key: string, value: string) => this.#call(() => this.phone.setItem(key, value)),
   }
 
   constructor(phone: Phone, network: Network, globals: object) {
@@ -73,12 +97,19 @@ export class Application {
       console: { ...console, warn: (text: string) => this.warnings.push(text) },
       process: { env: { EXPO_PUBLIC_TIDEWIRE_URL: phone.url } },
       provided: {
-        'react-native': { ...Object.fromEntries(components), AppState: this.#appState, StyleSheet: { create: Object } },
+        'react-native': {
+          ...Object.fromEntries(components),
+          AppState: this.#appState,
+          Platform: { OS: phone.system },
+          StyleSheet: { create: Object },
+        },
         'async-storage': this.storage,
         'expo-secure-store': {
-          getItem: (key: string) => keychain.get(key) ?? null,
-          getItemAsync: async (key: string) => keychain.get(key) ?? null,
-          setItemAsync: async (key: string, value: string) => keychain.set(key, value),
+          AFTER_FIRST_UNLOCK: 'after first unlock',
+          getItem: (key: string) => phone.getSecret(key),
+          getItemAsync: async (key: string) => phone.getSecret(key),
+          setItemAsync: async (key: string, value: string, options?: { keychainAccessible?: string }) =>
+            keychain.set(key, { value, isReadableWhenLocked: options?.keychainAccessible === 'after first unlock' }),
           deleteItemAsync: async (key: string) => keychain.delete(key),
         },
       },

@@ -5,7 +5,7 @@ import { testSeed } from '../../test/seed.js'
 import { runBundle } from './bundle.js'
 
 const AppState = { currentState: 'active', addEventListener: () => ({ remove() {} }) }
-const globals = { provided: { 'react-native': { AppState } } }
+const globals = { provided: { 'react-native': { AppState, Platform: { OS: 'android' } } } }
 const load = runBundle(globals)
 
 // The suites replace or compare these globals, so the bundle must see the test's current ones.

@@ -105,11 +105,14 @@ export class Identity {
     this.#remember(undefined)
   }
 
-  /** The user according to the application. */
+  /** The user according to the application. Its function may throw, as a locked keychain does. */
   _declared(): string | undefined {
     const { user } = this.#options
     if (this.#anonymous) return ''
-    return (typeof user === 'function' ? user() : this.#connection._person === this.#firstPerson && user) || undefined
+    return (
+      (typeof user === 'function' ? tolerant(user) : this.#connection._person === this.#firstPerson && user) ||
+      undefined
+    )
   }
 
   /**

@@ -1,3 +1,4 @@
+import { IS_NATIVE, isAndroid } from '../platform.js'
 import { WITHDRAWN } from '../query/list.js'
 import { randomId } from '../socket/id.js'
 import { createTimer } from '../socket/timer.js'
@@ -14,6 +15,10 @@ const WRITE_MS = 1000
 const LARGE_ROWS = 1000
 const MAX_LISTS = 200
 const MAX_TEXT = 50 * 2 ** 20
+// On Android, AsyncStorage holds 6 MB, which the application and the outbox need too, and it cannot
+// read back a value of over 2 MB.
+const ANDROID_MAX_BYTES = 4_000_000
+const ANDROID_MAX_LIST_BYTES = 1_000_000
 /** If more news than this cannot be stored, all results are given up. */
 const MAX_UNSTORED_TEXT = 500_000
 export const MAX_AGE_MS = 30 * 86_400_000
@@ -49,12 +54,14 @@ class Batch {
 
 /**
  * A user's query results on the device: 200, 50 MiB, and 30 days from their last use. The least
- * used go first. Whatever is wrong with the storage, the page only has no results from it.
+ * used go first, and Android has smaller bounds. Whatever is wrong with the storage, the page only
+ * has no results from it.
  *
  * # No outdated rows
  * The transaction that stores live results also corrects the others. If it fails, or the page
  * closes first, its news goes to localStorage. Every tab applies that to what it reads, and the
  * next transaction of any tab stores it. Tabs need no clock, because each writes only what is live.
+ * A phone has no localStorage, so there a failed transaction deletes all results.
  *
  * # No lost rows
  * News cannot add a row, so a result that ends before it is stored goes to {@link UnwrittenLists}.
@@ -180,6 +187,8 @@ export class StoredLists {
   /** Writes now, in a page that may end before storage responds. */
   _leave(): void {
     void this.write()
+    // A phone cannot keep the news, and too much of it would give up all results for nothing.
+    if (IS_NATIVE && !globalThis.localStorage) return
     for (const batch of this.#writing) this.#keepUnstored(batch)
   }
 
@@ -190,11 +199,15 @@ export class StoredLists {
     this.#unwritten._clear()
     kept(this.#unstoredKey)
     kept(this.#revisionKey)
-    return this.#disk._run('lists', async (shelf) => shelf._clear()).catch(() => {})
+    return this.#deleteStored()
   }
 
   close(): void {
     void this.write().then(this.#disk._close)
+  }
+
+  #deleteStored(): Promise<void> {
+    return this.#disk._run('lists', async (shelf) => shelf._clear()).catch(() => {})
   }
 
   #schedule(): void {
@@ -213,7 +226,7 @@ export class StoredLists {
     }
   }
 
-  async #store(batch: Batch): Promise<void> {
+  async #store(batch: Batch, isRetry = false): Promise<void> {
     if (!this.#writing.has(batch)) return
     const unstored = this.#readUnstored()
     const before = stringify([...unstored])
@@ -233,6 +246,9 @@ export class StoredLists {
       }
     } catch {
       if (this.#writing.has(batch)) this.#keepUnstored(batch)
+      if (IS_NATIVE) await this.#deleteStored()
+      // The batch may fit now that the other results are gone.
+      if (IS_NATIVE && !isRetry) return this.#store(batch, true)
     }
     this.#writing.delete(batch)
   }
@@ -254,6 +270,12 @@ export class StoredLists {
   }
 }
 
+/** Returns the room that a result takes. Android counts bytes, also those of its name and index. */
+function sizeOf(key: string, json: string, contents: readonly number[]): number {
+  if (!isAndroid()) return json.length
+  return new TextEncoder().encode(`${listKey(key)}${json}${key}${contents}`).length
+}
+
 /** Corrects the stored results, adds those of a batch, and evicts what exceeds the bounds. */
 async function update(
   shelf: Shelf<string>,
@@ -265,11 +287,19 @@ async function update(
   if (!text) shelf._clear()
   const index = parseIndex(text)
   const now = Date.now()
+  // These texts are written last, when the evicted results have made room.
+  const texts = new Map<string, string>()
   function set(key: string, list: CachedList | undefined, usedAt = now): void {
     const json = list && stringify(list)
-    shelf._set(listKey(key), json)
-    if (list && json) index.set(key, [usedAt, json.length, contentsOf(list)])
-    else index.delete(key)
+    if (list && json) {
+      const contents = contentsOf(list)
+      texts.set(key, json)
+      index.set(key, [usedAt, sizeOf(key, json, contents), contents])
+    } else {
+      texts.delete(key)
+      index.delete(key)
+      shelf._set(listKey(key))
+    }
   }
 
   for (const key of index.keys()) if (only && !only.has(key)) set(key, undefined)
@@ -290,11 +320,13 @@ async function update(
   }
   for (const [key, list] of only ?? []) if (list && !index.has(key)) set(key, list)
 
-  let room = MAX_TEXT
+  let room = isAndroid() ? ANDROID_MAX_BYTES : MAX_TEXT
+  const largest = isAndroid() ? ANDROID_MAX_LIST_BYTES : MAX_TEXT
   const newestFirst = [...index].sort(([, [a]], [, [b]]) => b - a)
   for (const [i, [key, [usedAt, size]]] of newestFirst.entries()) {
-    if (i < MAX_LISTS && size <= room && now - usedAt < MAX_AGE_MS) room -= size
+    if (i < MAX_LISTS && size <= Math.min(room, largest) && now - usedAt < MAX_AGE_MS) room -= size
     else set(key, undefined)
   }
+  for (const [key, json] of texts) shelf._set(listKey(key), json)
   shelf._set(INDEX, JSON.stringify(newestFirst.filter(([key]) => index.has(key))))
 }

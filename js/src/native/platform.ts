@@ -2,10 +2,16 @@
  * The form of `../platform.ts` for React Native. The state `inactive` is ignored, because iOS also
  * reports it for the app switcher.
  */
-import { AppState } from 'react-native'
+import { AppState, Platform as System } from 'react-native'
 import type * as Platform from '../platform.js'
 
 export const IS_NATIVE: typeof Platform.IS_NATIVE = true
+
+export const isAndroid: typeof Platform.isAndroid = () => {
+  // Metro would replace `System.OS` with a constant, and the tests run one bundle as both systems.
+  const { OS } = System
+  return OS === 'android'
+}
 
 export const hasOneUser: typeof Platform.hasOneUser = () => true
 

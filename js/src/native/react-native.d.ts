@@ -4,4 +4,5 @@ declare module 'react-native' {
     readonly currentState: string | null
     addEventListener(type: 'change', listener: (state: string) => void): { remove(): void }
   }
+  export const Platform: { readonly OS: string }
 }
