@@ -30,6 +30,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/checks"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/typegen"
 	"github.com/tidewire/tidewire/console"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/node/rest"
@@ -47,6 +48,7 @@ type devCmd struct {
 	Database string `help:"PostgreSQL URL or SQLite file whose tables the start page shows live." placeholder:"URL"`
 	Types    string `help:"Keep TypeScript definitions in this file up to date." placeholder:"FILE"`
 	Local    bool   `help:"Generate --types for tidewire/local."`
+	ORM      bool   `name:"orm" help:"Generate --types with camelCase names and Dates."`
 }
 
 // devPorts is how many ports are tried.
@@ -68,7 +70,7 @@ type dev struct {
 	p      *program
 	facts  devFacts
 	types  string
-	local  bool
+	typing typegen.Options
 	toOpen chan string // tables that the start page asks for; never closed
 
 	// Owned by Run.
@@ -129,7 +131,8 @@ func (c *devCmd) Run(ctx context.Context, p *program) error {
 	}
 	logger := server.NewLogger(cfg.Log, &slog.LevelVar{}, p.stderr)
 	d := &dev{Development: server.NewDevelopment(cmp.Or(c.Key, rand.Text()), logger), source: source, p: p, failed: make(chan error, 1)}
-	d.types, d.local, d.toOpen = c.Types, c.Local, make(chan string)
+	d.types, d.toOpen = c.Types, make(chan string)
+	d.typing = typegen.Options{Local: c.Local, ORM: c.ORM}
 	d.databases, d.opened = map[config.Secret]*devDatabase{}, map[string]bool{}
 	network := c.network(p.getenv)
 	listeners, err := listenNear(network.hosts, c.Port)

@@ -20,7 +20,7 @@ func (d *dev) writeTypes(ctx context.Context, cfg config.Config) error {
 		return nil
 	}
 	cfg.TLS = config.TLS{}
-	text, err := typegen.Generate(ctx, cfg, d.local, 0)
+	text, hint, err := typegen.Generate(ctx, cfg, d.typing, 0)
 	if err != nil {
 		return err
 	}
@@ -44,5 +44,8 @@ func (d *dev) writeTypes(ctx context.Context, cfg config.Config) error {
 		return errors.Join(err, os.Remove(temporary))
 	}
 	d.Log.Info("types written", "file", d.types)
+	if hint != "" {
+		d.Log.Warn(hint)
+	}
 	return nil
 }

@@ -18,6 +18,7 @@ type typesCmd struct {
 	Config  string        `short:"c" help:"Configuration file (default: tidewire.yaml, if present)." placeholder:"FILE"`
 	Check   string        `help:"Exit with 1 if this file is out of date. Writes nothing." placeholder:"FILE"`
 	Local   bool          `help:"Generate for tidewire/local: types of optimistic rows, and offline results."`
+	ORM     bool          `name:"orm" help:"Give rows and inputs camelCase names and Dates, as Prisma and Drizzle do."`
 	Timeout time.Duration `help:"Time limit (default: 30s, and 20ms for each query and mutation)." placeholder:"DURATION"`
 }
 
@@ -33,27 +34,29 @@ func (c *typesCmd) Run(ctx context.Context, p *program) error {
 	if err != nil {
 		return err
 	}
+	options := typegen.Options{Local: c.Local, ORM: c.ORM}
 	if c.Check == "" {
-		text, err := typegen.Generate(ctx, cfg, c.Local, c.Timeout)
-		if err == nil {
-			_, err = p.stdout.Write(text)
+		text, hint, err := typegen.Generate(ctx, cfg, options, c.Timeout)
+		if err != nil {
+			return err
 		}
+		if hint != "" {
+			_, _ = fmt.Fprintln(p.stderr, "tidewire: types:", hint)
+		}
+		_, err = p.stdout.Write(text)
 		return err
 	}
 	have, err := os.ReadFile(c.Check)
 	if err != nil {
 		return &usageError{err}
 	}
-	local := c.Local || typegen.IsLocal(have)
-	current, breaking, err := typegen.Check(ctx, cfg, local, c.Timeout, have)
+	recorded := typegen.OptionsOf(have)
+	options = typegen.Options{Local: c.Local || recorded.Local, ORM: c.ORM || recorded.ORM}
+	current, breaking, err := typegen.Check(ctx, cfg, options, c.Timeout, have)
 	if current || err != nil {
 		return err
 	}
-	command := "tidewire types"
-	if local {
-		command += " --local"
-	}
-	err = fmt.Errorf("%w; regenerate it with `%s`", errOldTypes, command)
+	err = fmt.Errorf("%w; regenerate it with `tidewire types%s`", errOldTypes, options.Flags())
 	if breaking == nil {
 		return err
 	}

@@ -48,6 +48,7 @@ const modules = {
     svelte: 'src/svelte.ts',
     vue: 'src/vue.ts',
     'tanstack-db': 'src/tanstack-db.ts',
+    'orm/index': 'src/orm/index.ts',
     'query/index': 'src/query/index.ts',
     'query/react': 'src/query/react.ts',
     'bus/index': 'src/bus/index.ts',

@@ -9,7 +9,7 @@ import { type Client, type LinkedClient, type QueryOptions, theClient } from './
 import { TidewireError } from './error.js'
 import type { ChannelRef, QueryRef } from './held/definitions.js'
 import type { Standing } from './held/hold.js'
-import { belongsTo } from './held/initial.js'
+import { belongsTo, firstRows } from './held/initial.js'
 import { createStore } from './held/observable.js'
 import type { OutboxView, RecordState } from './local/types.js'
 import type { RecordRef } from './write/tx.js'
@@ -226,7 +226,7 @@ export function rowsHook(): Hook<[Ref<QueryRef<unknown>>, LiveQueryOptions?], Qu
             stop()
           }
         },
-        _begin: first && initial ? [initial, initial.rows] : undefined,
+        _begin: first && initial ? [initial, firstRows(query, initial)] : undefined,
         _keep: keepPrevious,
       }
     })
@@ -242,7 +242,7 @@ export function pagesHook(): Hook<[Ref<QueryRef<unknown>>, PagedQueryOptions?], 
       const { getSnapshot, subscribe, ..._use } = paginate(from, query as string, { around })
       // A server reads the window that the input names, which is not the one around a row.
       const read = first && !around ? initial : undefined
-      const begun = read && viewOf(read.rows, read.window, positionOf(shared as unknown as SharedQuery))
+      const begun = read && viewOf(firstRows(query, read), read.window, positionOf(shared as unknown as SharedQuery))
       return {
         getSnapshot,
         subscribe(run) {
@@ -382,7 +382,7 @@ export function recordHook(): Hook<[RecordRef<never> | Off, ClientOption?], Reco
 const NO_OUTBOX: OutboxView = { pending: [], failed: [], sending: false, durable: false }
 
 export function outboxHook(): Hook<[ClientOption?], OutboxView> {
-  return ({ client } = {}) => ({ ...(theClient(client)._link._local?._outbox ?? still(NO_OUTBOX)), _first: () => NO_OUTBOX })
+  return ({ client } = {}) => ({ ...(theClient(client)._link._local?._shownOutbox() ?? still(NO_OUTBOX)), _first: () => NO_OUTBOX })
 }
 
 /** What does not change. */

@@ -29,7 +29,7 @@ export interface MutationDefinition<Input = never, Result = unknown> {
 
 /** Options that an application adds to a mutation. */
 export interface MutationExtension<Input, Result, Entities = AnyEntities>
-  extends Omit<MutationOptions<Input, Result>, 'local' | 'write' | 'steps' | 'input' | '_extends'> {
+  extends Omit<MutationOptions<Input, Result>, 'local' | 'write' | 'steps' | 'input' | '_extends' | '_names'> {
   /** An optimistic update. It runs after the generated one, if there is one. */
   readonly local?: ((tx: EntityTx<Entities>, input: Input) => void) | undefined
 }

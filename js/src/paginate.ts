@@ -60,6 +60,8 @@ export function paginate<Row = AnyRow>(
 ): PagedQuery<Row> {
   const { _connection, _local } = (client as LinkedClient)._link
   const first = client.query(query, { initial: around ? undefined : initial }) as unknown as SharedQuery
+  const { _names } = query as QueryRef
+  const forServer = (row: object) => (_names?.row.cursor(row) ?? row) as AnyRow
   const subscriptions = new Map<SharedQuery, () => void>()
   let shown: SharedQuery | undefined // none until a window around a row has arrived
   let next: Request | undefined
@@ -76,7 +78,7 @@ export function paginate<Row = AnyRow>(
     // A first window must be the same query as one that is preloaded with only its limit.
     const omitsReverse = _local?._instant && !at.reverse && !at.from
     const input = { ...positionOf(first), limit, from: at.from, reverse: omitsReverse ? undefined : !!at.reverse }
-    return client.query({ query: first.name, input }) as unknown as SharedQuery
+    return client.query({ query: first.name, input, _names }) as unknown as SharedQuery
   }
 
   function request(_kind: Request['_kind'], at: Position): void {
@@ -118,7 +120,7 @@ export function paginate<Row = AnyRow>(
     loadPrevious: load(true),
     jumpToStart: () => jump('jump', {}),
     jumpToEnd: () => jump('jump', { reverse: true }),
-    jumpTo: (row) => jump('centre', { from: cursorOf(shown ?? first, row as AnyRow), reverse: true }),
+    jumpTo: (row) => jump('centre', { from: cursorOf(shown ?? first, forServer(row)), reverse: true }),
   }
 
   function read(before: readonly AnyRow[]): PagedState<AnyRow> {
@@ -189,7 +191,7 @@ export function paginate<Row = AnyRow>(
     person = _connection._person
     next = failure = most = undefined
     shown = around ? undefined : first
-    if (around) request('centre', { from: around as AnyRow, reverse: true })
+    if (around) request('centre', { from: forServer(around), reverse: true })
   }
 
   function getSnapshot(): PagedState<AnyRow> {

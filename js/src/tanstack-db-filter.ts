@@ -23,7 +23,7 @@ const NOTHING: AnyFilter = { or: [] }
 
 type Range = 'lt' | 'lte' | 'gt' | 'gte'
 const NEGATED = { lt: 'gte', lte: 'gt', gt: 'lte', gte: 'lt' } as const
-const MIRRORED = { lt: 'gt', lte: 'gte', gt: 'lt', gte: 'lte' } as const
+export const MIRRORED = { lt: 'gt', lte: 'gte', gt: 'lt', gte: 'lte' } as const
 
 const TEXT_TYPES = ['text', 'dynamic', 'uuid', 'date', 'timestamp', 'timestamptz']
 

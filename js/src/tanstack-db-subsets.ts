@@ -19,6 +19,7 @@ import type { Client } from './client.js'
 import { TidewireError } from './error.js'
 import type { AnyRow, QueryRef } from './held/definitions.js'
 import type { ColumnType } from './match/value.js'
+import { timeOf } from './orm/dates.js'
 import type { SharedQuery } from './query/query.js'
 import type { Shape } from './socket/frames.js'
 import {
@@ -31,6 +32,7 @@ import {
   Translation,
 } from './tanstack-db-filter.js'
 import { batchesOf, type KeyList, keyListOf } from './tanstack-db-keys.js'
+import { compareTime, forServer } from './tanstack-db-orm.js'
 
 /** A list of keys is split into at most this many queries, of at most this many keys each. */
 const MAX_BATCHES = 32
@@ -68,10 +70,29 @@ class Source {
     return fits(allOf([(this.#query.input as Choices | undefined)?.filter ?? {}, narrowing]))
   }
 
+  /** Returns an expression with the server's names and times. */
+  own(expression: Expression): Expression {
+    const row = this.#query._names?.row
+    return row ? forServer(row, expression) : expression
+  }
+
+  /** Returns what TanStack DB sorts a row of the server by. For a `Date`, that is its time. */
+  sortValue(row: AnyRow, column: string): unknown {
+    const value = row[column]
+    return typeof value === 'string' && this.#query._names?.row.isDate(column) ? timeOf(value) : value
+  }
+
+  /** Returns the filter for the rows that have a sort value. */
+  tiesWith(column: string, value: unknown): AnyFilter {
+    if (typeof value !== 'number' || !this.#query._names?.row.isDate(column)) return { [column]: value }
+    return new Translation(compareTime('eq', { type: 'ref', path: [column] } as Expression, value), new Map(), 1).filter
+  }
+
   /** Translates an expression, with as many spellings of its searches as the server takes. */
   translate(where: Expression | undefined): Translation {
+    const own = where && this.own(where)
     for (let spellings = MAX_SPELLINGS; ; spellings /= 2) {
-      const translation = new Translation(where, this.types, spellings)
+      const translation = new Translation(own, this.types, spellings)
       if (spellings === 1 || this.takes(translation.filter)) return translation
     }
   }
@@ -110,13 +131,12 @@ interface Reach {
   keys: number
 }
 
-/** Whether a window could grow, and ends before a sort value. */
-function fallsShort({ rows, shape, isFull }: Window, boundary: unknown): boolean {
+/** Whether a window could grow, and its last sort value precedes the boundary. */
+function fallsShort({ rows, shape, isFull }: Window, last: unknown, boundary: unknown): boolean {
   const key = shape.order?.keys[0]
   if (!key || !isFull || boundary === undefined || rows.length > (shape.page?.max ?? 0)) return false
-  const last = rows.at(-1)?.[key.column] as number | null
   if (last === null) return key.nulls === 'first'
-  return key.desc ? last > (boundary as number) : last < (boundary as number)
+  return key.desc ? (last as number) > (boundary as number) : (last as number) < (boundary as number)
 }
 
 type Clause = NonNullable<LoadSubsetOptions['orderBy']>[number]
@@ -192,7 +212,7 @@ class Attempt {
   }
 
   #loadFirst(filter: AnyFilter, count: number, clause: Clause): void {
-    const column = columnOf(clause.expression)
+    const column = columnOf(this.#source.own(clause.expression))
     if (column === undefined) {
       this.#loadAll(filter)
       return
@@ -210,25 +230,30 @@ class Attempt {
       if (window && window.rows.length < count && !window.isFull) this.#loadAll(having(null))
       if (!window?.isFull) return
     }
-    const values = window.rows.map((row) => row[column])
+    const values = window.rows.map((row) => this.#source.sortValue(row, column))
     const type = this.#source.types.get(column)
     const keepsPlace = (value: unknown) =>
       typeof value !== 'string' || (stringSort === 'lexical' && !!type && ordersAsJavaScript(type, value))
     if (!values.every(keepsPlace)) this.#loadAll(filter)
     else if (values.length < count) throw this.#tooLarge(filter, window)
-    else if (values[count - 1] === values.at(-1)) this.#loadAll(having(values.at(-1)))
+    else if (values[count - 1] === values.at(-1)) {
+      this.#loadAll(allOf([filter, this.#source.tiesWith(column, values.at(-1))]))
+    }
   }
 
   /** Reads at least the first `count` rows, and as many as it takes to reach the boundary. */
   #readFirst(filter: AnyFilter, count: number, sort: string, column: string): Window | undefined {
     const window = this.#read(filter, Math.max(count, this.#reach.rows), sort)
     if (!window) return undefined
-    if (fallsShort(window, this.#reach.boundary)) {
+    const values = window.rows.map((row) => this.#source.sortValue(row, column))
+    if (fallsShort(window, values.at(-1), this.#reach.boundary)) {
       this.#reach.rows = window.rows.length
       return this.#readFirst(filter, count, sort, column)
     }
-    const values = window.rows.map((row) => row[column]).filter((value) => value !== null)
-    this.boundary = values.slice(0, count).at(-1)
+    this.boundary = values
+      .filter((value) => value !== null)
+      .slice(0, count)
+      .at(-1)
     return window
   }
 

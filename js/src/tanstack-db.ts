@@ -72,7 +72,7 @@ export function tidewireCollectionOptions<Row extends object, Key extends string
     getKey,
     ...(syncMode && { syncMode }),
     ...({
-      onInsert: handler(writes.insert, ({ modified }, { options }) => taken(modified, options?.write)),
+      onInsert: handler(writes.insert, ({ modified }, { options }) => taken(asInput(modified, options), options?.write)),
       onUpdate: handler(writes.update, ({ original, changes }, mutation) => ({ ...keyOf(original, mutation), ...changes })),
       onDelete: handler(writes.delete, ({ original }, mutation) => keyOf(original, mutation)),
     } as Handlers<Row, Key>),
@@ -102,8 +102,11 @@ export function tidewireCollectionOptions<Row extends object, Key extends string
   }
 }
 
+/** A row with the server's names, if the mutation translates its input. */
+const asInput = (row: Columns, options: MutationDefinition['options'] | undefined): Columns => options?._names?.input.to('server', row) ?? row
+
 /** The columns of the primary key, as a mutation names them. */
-const keyOf = (row: Columns, { options }: Partial<MutationDefinition>): Columns => Object.fromEntries((options?.write?.key ?? ['id']).map((column) => [column, row[column]]))
+const keyOf = (row: Columns, { options }: Partial<MutationDefinition>): Columns => Object.fromEntries((options?.write?.key ?? ['id']).map((column) => [column, asInput(row, options)[column]]))
 
 /** What a declared insert takes from the client, and a key that the database will replace. */
 function taken(row: Columns, declared: { readonly key: readonly string[]; readonly insert?: Columns } | undefined): Columns {

@@ -1,6 +1,6 @@
 import { type LinkedClient, theClient } from '../client.js'
 import { TidewireError } from '../error.js'
-import { belongsTo } from '../held/initial.js'
+import { belongsTo, firstRows } from '../held/initial.js'
 import { createStore, type Store } from '../held/observable.js'
 import { isPending } from '../local/pending-rows.js'
 import type { PagedState } from '../paginate.js'
@@ -56,7 +56,8 @@ function firstState(client: LinkedClient, options: ChatOptions): State {
   const { initial, query } = options
   if (!initial || !belongsTo(initial, client._link._connection._person))
     return { messages: [], status: 'loading', error: undefined, ...windowOf(NO_ROWS) }
-  const view = viewOf(initial.rows as readonly StoredChatRow[], initial.window, (query.input ?? {}) as Position)
+  const stored = firstRows(query, initial) as readonly StoredChatRow[]
+  const view = viewOf(stored, initial.window, (query.input ?? {}) as Position)
   const rows = inOrder(view.rows).map(showRow)
   const status = rows.some((row) => row.status === 'streaming') ? 'streaming' : 'ready'
   const messages = rows.map((row) => entryOf(row, (part) => previewOf(part, options)))

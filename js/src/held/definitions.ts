@@ -1,6 +1,7 @@
 import type { RecordId, RecordRef } from '../write/tx.js'
 import type { ColumnType, Order } from '../match/index.js'
 import { withoutEmptyFields } from '../query/empty-fields.js'
+import type { QueryTranslator } from '../orm/query.js'
 import type { Shape } from '../socket/frames.js'
 
 /** What a channel carries. A member left out is `unknown`. */
@@ -70,6 +71,8 @@ export interface QueryRef<Row = AnyRow> {
   readonly fingerprint?: string
   /** The keys that the query declares. Equal values of these inputs share a subscription. */
   readonly reserved?: readonly ('filter' | 'sort')[]
+  /** With `tidewire types --orm`, it translates the rows. `input` is translated already. */
+  readonly _names?: QueryTranslator | undefined
   /** Only for the type checker. */
   readonly row?: Row
 }

@@ -1,3 +1,5 @@
+import type { InitialRows } from '../query/query.js'
+import type { AnyRow, QueryRef } from './definitions.js'
 import { pageWide } from './page.js'
 
 const people = /* @__PURE__ */ pageWide('people', () => new WeakMap<object, object>())
@@ -9,4 +11,9 @@ const people = /* @__PURE__ */ pageWide('people', () => new WeakMap<object, obje
 export function belongsTo(initial: object, person: object): boolean {
   if (!people.has(initial)) people.set(initial, person)
   return people.get(initial) === person
+}
+
+/** Returns the rows that a first render shows of what a server has read for a query. */
+export function firstRows(query: unknown, initial: InitialRows): readonly AnyRow[] {
+  return (query as QueryRef)._names?.firstRows(initial) ?? initial.rows
 }

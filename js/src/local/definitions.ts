@@ -28,7 +28,8 @@ export class Definitions {
   /** `loaded` is called when a definition that was missing may have been loaded. */
   constructor({ mutations = [], upgrade }: LocalOptions, build: string | undefined, loaded: () => void) {
     for (const { mutation, options } of mutations as readonly Definition[]) register({ mutation, options }, this.#own)
-    this.#upgrade = upgrade
+    const shown = (name: string, input: unknown) => registry.get(name)?.options._names?.input.to('page', input) ?? input
+    this.#upgrade = upgrade && ((name, input) => upgrade(name, shown(name, input)))
     this.#build = build
     this.#loaded = loaded
   }

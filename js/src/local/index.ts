@@ -63,7 +63,7 @@ export const local = /* @__PURE__ */ Object.assign(localOption, {
    */
   preload,
   /** What waits to be sent, and what was refused: of the client given, or of the newest. */
-  outbox: (client?: Client): Observable<OutboxView> => localOf(client)._outbox,
+  outbox: (client?: Client): Observable<OutboxView> => localOf(client)._shownOutbox(),
   /**
    * Takes back the user's last write whose mutation is declared or has `undo`: one that was not
    * sent never was, for any other its reverse is written. Resolves with false if there is none, or

@@ -1,5 +1,6 @@
 import type { LinkedClient } from '../client.js'
 import type { Observable } from '../held/observable.js'
+import { orm } from '../held/orm.js'
 import type { MutationRef } from '../mutation.js'
 import { IS_NATIVE, isHidden, onLeave } from '../platform.js'
 import { WITHDRAWN } from '../query/list.js'
@@ -137,9 +138,10 @@ class LocalClient implements Local {
   }
 
   _undo(): Promise<boolean> {
-    return this.#undo._undo((name, input) =>
-      this.#write(name, input, { ...this.#definitions._resolve({ name, input }).options, undo: undefined }),
-    )
+    return this.#undo._undo((name, input) => {
+      const { options } = this.#definitions._resolve({ name, input })
+      this.#write(name, options._names?.input.to('server', input) ?? input, { ...options, undo: undefined })
+    })
   }
 
   _flush(): void {
@@ -208,7 +210,12 @@ class LocalClient implements Local {
   }
 
   _record(ref: RecordRef): Observable<RecordState> {
-    return this.#records._observe(ref)
+    const record = this.#records._observe(ref)
+    return orm._record?.(ref.of, record) ?? record
+  }
+
+  _shownOutbox(): Local['_outbox'] {
+    return orm._outbox?.(this._outbox) ?? this._outbox
   }
 
   _heard(frame: ServerFrame): void {

@@ -1,4 +1,5 @@
 import type { LinkedClient } from '../client.js'
+import { orm } from '../held/orm.js'
 import { queriesOf } from '../query/query.js'
 import { createTimer } from '../socket/timer.js'
 import { pick } from '../write/conflict.js'
@@ -98,7 +99,7 @@ export class Overlay {
       const current = normalize(rules, sent, { defaults: true })
       if (own) update._steps?._run(own, tx as StoreTx, current, this._user, sent)
       else for (const one of writes) predict(one, tx, current, store._shapeOf(one.of), this._user)
-      local?.(tx, current)
+      local?.(orm._tx?.(tx) ?? tx, current)
       // The server may have rewritten the predicted values.
       for (const { of, id } of update._named ?? []) {
         const row = store._server(of, id)

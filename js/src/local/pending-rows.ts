@@ -1,3 +1,4 @@
+import { orm } from '../held/orm.js'
 import { pageWide } from '../held/page.js'
 import type { WireRow } from '../socket/frames.js'
 import { cached } from './record-set.js'
@@ -7,7 +8,7 @@ const marked = /* @__PURE__ */ pageWide('pendingRows', () => new WeakSet<object>
 const copies = /* @__PURE__ */ new WeakMap<WireRow, WireRow>()
 
 /** Whether a row of a query has a write that waits for its response. */
-export const isPending = (row: object): boolean => marked.has(row)
+export const isPending = (row: object): boolean => marked.has(orm._origin?.(row) ?? row)
 
 /** A row as it is while it has a pending write: another object, so that its view is redrawn. */
 export function asPending(row: WireRow): WireRow {

@@ -20,7 +20,7 @@ export function preload(ref: QueryRef<unknown>, given?: Client): Unsubscribe {
   const client = theClient(given)
   client._link._preloaded ??= (name, input) =>
     queriesOf(client).find((query) => preloaded.has(query) && isWindow(query, name, input))
-  const query = sharedWindow(client, client.query(ref) as unknown as SharedQuery)
+  const query = sharedWindow(client, client.query({ ...ref, _names: undefined }) as unknown as SharedQuery)
   preloaded.add(query)
   return query.subscribe(() => {}) as Unsubscribe
 }

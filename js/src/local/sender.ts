@@ -149,7 +149,7 @@ export class Sender {
       this.#outdated.add(write.key)
       return { later, afterMs: 1 }
     }
-    const merged = mergeConflict(options, write, attempt)
+    const merged = mergeConflict(options, write, attempt, write.needs?.[0])
     // The server stores no conflict, so the key is reused. An earlier client retries with it too.
     return merged ? { again: merged } : this.#upgraded(write, attempt as Outcome)
   }

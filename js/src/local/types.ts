@@ -119,6 +119,8 @@ export interface Local {
   /** How many writes wait. They are kept for the user, or forgotten. */
   _leave(discard: boolean): number
   readonly _outbox: Observable<OutboxView>
+  /** The same with the page's names. */
+  _shownOutbox(): Observable<OutboxView>
   _record(record: RecordRef): Observable<RecordState>
   /** For who looks inside: the writes that are shown, by key, and what they are shown over. */
   readonly _shown: ReadonlyMap<string, Update>

@@ -1,3 +1,4 @@
+import { orm } from '../held/orm.js'
 import { pick } from '../write/conflict.js'
 import { reverse } from '../write/declared.js'
 import type { Columns } from '../write/tx.js'
@@ -42,7 +43,7 @@ export class UndoStack {
       _ticket: ticket,
       _update: update,
       _predicted: update._touched,
-      _inverse: () => (undo ? undo(input, before) : reversed && [name, reversed]),
+      _inverse: () => (undo ? undo(input, orm._columns?.(touch?.of, before) ?? before) : reversed && [name, reversed]),
     }
     if (this.#entries.push(entry) > MAX_ENTRIES) this.#entries.shift()
     const drop = () => {

@@ -45,14 +45,14 @@ export async function mutate<Result>(
   const { actor, key = crypto.randomUUID() }: Partial<BackendMutateOptions> = options ?? {}
   if (!actor)
     throw new TidewireError('DATA_INVALID', { cause: 'mutate needs the option actor, such as { id, claims }' })
-  const { result, row } = await request<{ result: unknown; row?: unknown }>(endpoint, {
+  const written = request<{ result: unknown; row?: unknown }>(endpoint, {
     method: 'POST',
     path: `mutations/${encodeURIComponent(write.mutation)}/as`,
     headers: { 'idempotency-key': key },
     body: JSON.stringify({ actor, input: write.input }),
     expects: 'result',
-  }).catch((error: unknown) => {
+  }).then(({ result, row }) => (row ?? result) as Result)
+  return (write._options._names?.outcome(written) ?? written).catch((error: unknown) => {
     throw options.asRefusal ? toRefusal(error) : error
   })
-  return (row ?? result) as Result
 }

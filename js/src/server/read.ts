@@ -43,7 +43,7 @@ export async function read(
       { input: ref.input ?? {}, actor: options.actor ?? { id: null } },
       options,
     )
-    return { version, epoch, key, rows, sum, ...(window && { window }) }
+    return { version, epoch, key, rows: ref._names?.row.to('page', rows) ?? rows, sum, ...(window && { window }) }
   }
   const { offset, epoch, messages } = await get<InitialMessages>(
     `channels/${encodeURIComponent(ref.channel)}/messages`,

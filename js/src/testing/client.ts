@@ -3,11 +3,13 @@ import { type ErrorDetails, TidewireError } from '../error.js'
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from '../held/definitions.js'
 import type { Disposes } from '../held/dispose.js'
 import type { StreamName } from '../held/names.js'
+import { orm } from '../held/orm.js'
 import type { LocalOptions } from '../local/types.js'
 import type { MutationDefinition, MutationRef, Writing } from '../mutation.js'
 import { randomId } from '../socket/id.js'
 import type { ClosedBy } from '../stream/types.js'
 import { requireValid } from '../write/input.js'
+import { registry } from '../write/registry.js'
 import { copyInput, underway } from '../write/writing.js'
 import { StubServer } from './stub.js'
 import { shapeOf, stubLocal } from './stub-local.js'
@@ -96,10 +98,13 @@ export function createTestClient({ user, claims, local }: TestClientOptions = {}
   const flush = () => server._settle()
 
   async function run(mutation: string, input: unknown): Promise<unknown> {
-    const copy = copyInput(input)
+    const names = registry.get(mutation)?.options._names
+    const sent = copyInput(input)
+    const copy = names?.input.to('page', sent) ?? sent
     server._writeBegins()
     mutations.push({ mutation, input: copy })
-    return (await handlers.get(mutation)?.(copy as never)) ?? null
+    const result = (await handlers.get(mutation)?.(copy as never)) ?? null
+    return names?.result.to('server', result) ?? result
   }
 
   async function runIfValid({ mutation, input, _options }: MutationRef): Promise<unknown> {
@@ -108,6 +113,11 @@ export function createTestClient({ user, claims, local }: TestClientOptions = {}
   }
 
   function mutate(write: MutationRef): Writing {
+    const writing = start(write)
+    return write._options._names?.writing(writing) ?? writing
+  }
+
+  function start(write: MutationRef): Writing {
     // A write with `once` bypasses the outbox, so its handler takes the place of its `send`.
     const send = (input: unknown) => run(write.mutation, input)
     const stubbed = write._options.once ? { ...write, _options: { ...write._options, send } } : write
@@ -140,7 +150,8 @@ export function createTestClient({ user, claims, local }: TestClientOptions = {}
       await flush()
     },
     setRows(query, rows) {
-      server._setQuery(query, { rows: JSON.parse(JSON.stringify(rows)), status: 'live' })
+      const sent = orm._rowsOf?.(typeof query === 'string' ? query : query.query)?.to('server', rows) ?? rows
+      server._setQuery(query, { rows: JSON.parse(JSON.stringify(sent)), status: 'live' })
       return flush()
     },
     setStatus(query, status, code = 'TOPIC_FORBIDDEN') {

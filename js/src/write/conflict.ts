@@ -1,5 +1,7 @@
 /** Conflict rules that hold with and without an outbox. */
+
 import { attempt } from '../held/observable.js'
+import { orm } from '../held/orm.js'
 import { isSupplied } from './declared.js'
 import type { Attempt } from './request.js'
 import type { Columns } from './tx.js'
@@ -22,15 +24,17 @@ interface Mergeable {
   readonly merges?: number
 }
 
-/** What the mutation's `merge` function makes of a conflict. Undefined: the write fails. */
+/** What the mutation's `merge` makes of a conflict about a record. Undefined: the write fails. */
 export function mergeConflict(
   { conflict }: AnyOptions,
   { input, before = {}, merges = 0 }: Mergeable,
   { no, theirs }: Attempt,
+  record: string | undefined,
 ) {
   if (no?.code !== 'CONFLICT' || !theirs || typeof conflict !== 'object' || merges >= MAX_MERGES) return undefined
   return attempt(() => {
-    const merged = conflict.merge(input, theirs, before)
+    const shown = (columns: Columns) => orm._columns?.(record, columns) ?? columns
+    const merged = conflict.merge(input, shown(theirs), shown(before))
     if (merged === undefined) return undefined
     return { input: copyInput(merged), before: pick(theirs, Object.keys(before)), merges: merges + 1 }
   })

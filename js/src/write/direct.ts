@@ -165,7 +165,7 @@ class DirectQueue {
         if (fault) this.#checkStall(entry, later, ++faults)
         await this.#sleep(entry, fault ? faultDelay(faults, Math.random) : (later.retryAfterMs ?? backoff._next()))
       } else {
-        const merged = mergeConflict(entry.options, entry, attempt)
+        const merged = mergeConflict(entry.options, entry, attempt, [...entry._changes.keys()][0])
         if (!merged) throw no
         Object.assign(entry, merged, { key: randomId(), _sentAt: undefined })
       }

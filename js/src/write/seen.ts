@@ -1,4 +1,5 @@
 import type { LinkedClient } from '../client.js'
+import { orm } from '../held/orm.js'
 import { canonical } from '../query/checksum.js'
 import { includedIn } from '../query/included.js'
 import { queriesOf } from '../query/query.js'
@@ -57,7 +58,7 @@ export class Seen {
     }
     try {
       if (options.write) predict(options.write, tx, input as Columns, undefined, undefined)
-      else options.local?.(tx, input)
+      else options.local?.(orm._tx?.(tx) ?? tx, input)
     } catch {
       // As with `tidewire/local`, an optimistic update that throws does not stop its write.
     }

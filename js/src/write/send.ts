@@ -43,7 +43,8 @@ class InnerWrites {
   }
 
   readonly _mutate = <Result>(write: MutationRef<Result>): Writing<Result> => {
-    const accepted = this.#deliver(write).catch((error) => {
+    const delivered = this.#deliver(write)
+    const accepted = (write._options._names?.outcome(delivered) ?? delivered).catch((error) => {
       this._rejections.add(error)
       throw error
     })

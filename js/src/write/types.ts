@@ -1,4 +1,5 @@
 import type { MutationRef } from '../mutation.js'
+import type { MutationTranslator } from '../orm/mutation.js'
 import type { DeclaredStep, DeclaredWrite } from './declared.js'
 import type { InputRule } from './input-values.js'
 import type { Before, Conflict, Tx } from './tx.js'
@@ -80,6 +81,8 @@ export interface MutationOptions<Input, Result> {
   readonly fingerprint?: string | undefined
   /** Earlier names: writes that an older page has left are understood. */
   readonly aliases?: readonly string[] | undefined
+  /** With `tidewire types --orm`, it translates inputs, results and errors. */
+  readonly _names?: MutationTranslator | undefined
 }
 
 export type AnyOptions = MutationOptions<unknown, unknown>

@@ -32,6 +32,7 @@ func breakingChanges(old, next []byte) []string {
 			continue
 		}
 		after := c.next.definitions[at]
+		c.old.serverNames, c.next.serverNames = before.serverNames, after.serverNames
 		for _, alias := range before.aliases {
 			if !slices.Contains(after.aliases, alias) && alias != after.name {
 				c.add("the alias %s was removed", alias)

@@ -47,10 +47,7 @@ func familiesOf(cfg config.Config) (families []family) {
 func (t *typeModel) familyImport(f family) (name, entry string) {
 	exported := "define" + f.kind
 	name = unused(exported, t.declaredNames())
-	if name == exported {
-		return name, name
-	}
-	return name, exported + " as " + name
+	return name, importOf(exported, name)
 }
 
 // declaredNames returns the constants of the queries and mutations. Those of entities end in

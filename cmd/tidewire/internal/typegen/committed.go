@@ -18,6 +18,9 @@ func (t *typeModel) writeCommitted(b *bytes.Buffer) {
 		}
 		// The helpers take the input and the result from the mutation's definition.
 		arguments := quoted(m.Name) + ", typeof " + identifier(m.Name)
+		if t.ORM {
+			arguments = quoted(m.Name) + ", " + t.serverDefinition(m)
+		}
 		if len(m.SQL) > 0 {
 			events = append(events, t.packageType("CommittedResult")+"<"+arguments+">")
 		} else {
@@ -28,6 +31,19 @@ func (t *typeModel) writeCommitted(b *bytes.Buffer) {
 		b.WriteString("\n/** The events of the webhook `committed`, for `handler<Context, Calls, Committed>`. */\n")
 		fmt.Fprintf(b, "export type Committed =\n  | %s\n", strings.Join(events, "\n  | "))
 	}
+}
+
+// serverDefinition returns the type of a mutation's definition in the database's names, which are
+// those of a webhook.
+func (t *typeModel) serverDefinition(m server.DeclaredMutation) string {
+	definition := t.packageType("MutationDefinition")
+	plain := *t
+	plain.ORM = false
+	result := "unknown"
+	if len(m.SQL) > 0 {
+		result = plain.mutationResult(m)
+	}
+	return definition + "<" + plain.mutationInput(m, m.InputRules()) + ", " + result + ">"
 }
 
 // committedRecords returns the union of the records that a mutation writes. They have all columns
@@ -50,7 +66,7 @@ func (t *typeModel) committedRecords(m server.DeclaredMutation) string {
 		if len(key) > 1 {
 			id = "readonly [" + id + "]"
 		}
-		record := fmt.Sprintf("%s<%s, %s, %s>", t.packageType("CommittedRecord"), quoted(w.Entity), id, objectOf(fields(e.table, columns, nil)))
+		record := fmt.Sprintf("%s<%s, %s, %s>", t.packageType("CommittedRecord"), quoted(w.Entity), id, objectOf(t.withoutOptions().fields(e.table, columns, nil)))
 		if !slices.Contains(records, record) {
 			records = append(records, record)
 		}

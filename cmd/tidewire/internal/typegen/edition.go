@@ -50,6 +50,9 @@ func (t *typeModel) describedBy(file []byte) (bool, error) {
 // existedIn reports whether the release of an edition had the options and the kinds of mutations
 // that the model uses.
 func (t *typeModel) existedIn(e edition) bool {
+	if t.ORM {
+		return false
+	}
 	if e == unannotated {
 		return true
 	}
@@ -61,7 +64,7 @@ func (t *typeModel) existedIn(e edition) bool {
 			return false
 		}
 	}
-	return e < withoutRecords || !t.local
+	return e < withoutRecords || !t.Local
 }
 
 func (t *typeModel) inEdition(e edition) ([]byte, error) {

@@ -24,14 +24,18 @@ import (
 // typeModel is what a module of types is generated from.
 type typeModel struct {
 	server.Declared
+	Options
 	cfg       config.Config
-	local     bool
 	entities  map[string]*entityType
 	writes    map[string]write.Description
 	returning map[string][]sqltx.Column // by mutation
 	edition   edition
 	// namespace is the name under which the module imports the package's types, if it uses any.
 	namespace string
+	// usesJSON is set once a type refers to [ormJSON].
+	usesJSON bool
+	// clashes are the names that --orm makes equal.
+	clashes []error
 }
 
 // entityType describes the rows of an entity.
@@ -176,15 +180,15 @@ func (e *entityType) addReferences(keys []sqlinfo.ForeignKey, generated map[stri
 
 // fields returns the members of a row type. If optimistic is not nil, they allow for that entity's
 // pending writes.
-func fields(table *row.Table, columns []int, optimistic *entityType) (members []string) {
+func (t *typeModel) fields(table *row.Table, columns []int, optimistic *entityType) (members []string) {
 	for _, i := range columns {
 		c := table.Columns[i]
-		typ := TypeOf(c.Type)
+		typ := t.cellType(c.Type)
 		if optimistic != nil && optimistic.temporary[c.Name] {
 			typ = orTemporary(typ)
 		}
 		null := !c.NotNull && !slices.Contains(table.Key, i)
-		members = append(members, "readonly "+field(c.Name, typ, optimistic != nil && optimistic.unknown[c.Name], null))
+		members = append(members, "readonly "+t.field(c.Name, typ, optimistic != nil && optimistic.unknown[c.Name], null))
 	}
 	return members
 }
@@ -220,7 +224,7 @@ func objectOf(members []string) string {
 
 // rowInterface declares a row type of an entity, whose name may be empty.
 func (t *typeModel) rowInterface(name, entity string, table *row.Table, columns []int, includes ...*query.Nested) string {
-	members := append(fields(table, columns, t.optimistic(entity)), t.includeFields(includes)...)
+	members := append(t.fields(table, columns, t.optimistic(entity)), t.includeFields(includes)...)
 	return interfaceOf(name, members)
 }
 
@@ -230,7 +234,7 @@ func interfaceOf(name string, members []string) string {
 
 // optimistic returns the entity whose pending writes a row type allows for, or nil.
 func (t *typeModel) optimistic(entity string) *entityType {
-	if t.local {
+	if t.Local {
 		return t.withSiblingInserts(entity)
 	}
 	return nil
@@ -264,14 +268,21 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation, rules inputs.Rules)
 		}
 		// The database does not tell whether a statement means to take NULL. MutationTypes can.
 		p.Null = p.Null && (e != nil || t.edition >= looseInputs || rules.Find(p.Name) != nil)
-		members = append(members, inputField(rules, p, typ))
+		members = append(members, t.inputField(rules, p, typ))
 	}
-	if t.edition < withoutRecords && m.Insert != nil && len(w.Key) == 1 && !slices.ContainsFunc(w.Params, func(p write.Param) bool { return p.Name == w.Key[0] }) {
-		if value, set := m.Insert[w.Key[0]]; !set || strings.HasPrefix(fmt.Sprint(value), "$new.") {
-			members = append(members, field(w.Key[0], "string", true, false)) // a temporary key, never sent
-		}
+	if t.edition < withoutRecords && takesTemporaryKey(m, w) {
+		members = append(members, t.field(w.Key[0], "string", true, false))
 	}
 	return t.inputOf(members)
+}
+
+// takesTemporaryKey reports whether an insert has an input for a temporary key, which is never sent.
+func takesTemporaryKey(m server.DeclaredMutation, w write.Description) bool {
+	if m.Insert == nil || len(w.Key) != 1 || slices.ContainsFunc(w.Params, func(p write.Param) bool { return p.Name == w.Key[0] }) {
+		return false
+	}
+	value, set := m.Insert[w.Key[0]]
+	return !set || strings.HasPrefix(fmt.Sprint(value), "$new.")
 }
 
 func (t *typeModel) mutationResult(m server.DeclaredMutation) string {
@@ -280,14 +291,14 @@ func (t *typeModel) mutationResult(m server.DeclaredMutation) string {
 		var members []string
 		for i, c := range columns {
 			if !slices.ContainsFunc(columns[i+1:], func(later row.Column) bool { return later.Name == c.Name }) {
-				members = append(members, "readonly "+field(c.Name, TypeOf(c.Type), t.mayOmit(m.Mutation, c.Name), !c.NotNull))
+				members = append(members, "readonly "+t.field(c.Name, t.cellType(c.Type), t.mayOmit(m.Mutation, c.Name), !c.NotNull))
 			}
 		}
 		rows = append(rows, objectOf(members))
 	}
 	switch {
 	case rows != nil:
-		return "ReadonlyArray<" + strings.Join(rows, " | ") + ">"
+		return t.listOf(strings.Join(rows, " | "))
 	case m.Where != "":
 		return countType
 	case len(m.Steps) > 0:
@@ -305,18 +316,18 @@ func (t *typeModel) mutationResult(m server.DeclaredMutation) string {
 // never allows for pending writes, and a column that not every user can query is optional.
 func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Description) string {
 	e := t.entities[entity]
-	members, restricted := fields(e.table, e.shown, nil), false
+	members, restricted := t.fields(e.table, e.shown, nil), false
 	for n, i := range e.shown {
 		c := e.table.Columns[i]
 		value := w.Values[c.Name]
 		isRequiredInput := slices.ContainsFunc(w.Params, func(p write.Param) bool { return !p.Optional && isText(value, "$"+p.Name) })
 		supplied := (isRequiredInput || isText(value, "$actor.id")) && !slices.Contains(w.InsertOnly, c.Name) && w.Increments[c.Name] == nil
 		if t.edition < wholeResponses && !supplied && !slices.Contains(e.table.Key, i) && !accesslint.AlwaysReturned(t.cfg, m, entity, c.Name, e.table) {
-			members[n] = "readonly " + field(c.Name, TypeOf(c.Type), true, !c.NotNull)
+			members[n] = "readonly " + t.field(c.Name, t.cellType(c.Type), true, !c.NotNull)
 			restricted = true
 		}
 	}
-	if t.local || restricted {
+	if t.Local || restricted {
 		return objectOf(members)
 	}
 	return e.name

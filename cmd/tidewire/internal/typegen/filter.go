@@ -15,6 +15,9 @@ func (t *typeModel) choiceFields(q *query.Query) (members []string) {
 		members = append(members, "filter?: "+t.filterType(q))
 	}
 	if names := slices.Sorted(maps.Keys(offered.By(q).Sorts)); len(names) > 0 {
+		for i, name := range names {
+			names[i] = t.spell(name)
+		}
 		members = append(members, "sort?: "+t.packageType("Sort")+"<"+TypeOf(row.Type{Kind: row.Enum, Labels: names})+">")
 	}
 	return members
@@ -56,7 +59,7 @@ func (t *typeModel) filterType(q *query.Query) string {
 	delete(columns, "")
 	var includes []string
 	for _, name := range slices.Sorted(maps.Keys(columns)) {
-		includes = append(includes, field(name, objectOf(columns[name]), false, false))
+		includes = append(includes, t.field(name, objectOf(columns[name]), false, false))
 	}
 	if includes != nil {
 		arguments += ", " + objectOf(includes)
@@ -67,13 +70,13 @@ func (t *typeModel) filterType(q *query.Query) string {
 // filterField returns a column of an entity with the type that rows give it, so that a filter takes
 // any value of a row.
 func (t *typeModel) filterField(entity string, c row.Column) string {
-	typ := TypeOf(c.Type)
+	typ := t.typeOf(c.Type)
 	if e := t.optimistic(entity); e != nil && e.temporary[c.Name] {
 		typ = orTemporary(typ)
 	}
 	e := t.entities[entity]
 	isKey := e != nil && slices.Contains(e.table.Key, e.table.Column(c.Name))
-	return field(c.Name, typ, false, !c.NotNull && !isKey)
+	return t.field(c.Name, typ, false, !c.NotNull && !isKey)
 }
 
 // entityOf returns the entity of an include, or that of the query for an empty name.

@@ -16,37 +16,41 @@ func fingerprintOption(text string) string {
 	return "fingerprint: " + quoted(hex.EncodeToString(sum[:6]))
 }
 
-// withoutLocal returns the model of the server's own types, so that --local changes no fingerprint.
-func (t *typeModel) withoutLocal() *typeModel {
+// withoutOptions returns the model of the server's own types, so that no option changes a
+// fingerprint.
+func (t *typeModel) withoutOptions() *typeModel {
 	plain := *t
-	plain.local = false
+	plain.Options = Options{}
 	return &plain
 }
 
 // inputFingerprint returns the option that changes with the inputs that a mutation accepts.
 func (t *typeModel) inputFingerprint(m server.DeclaredMutation) string {
 	rules := m.InputRules()
-	return fingerprintOption(t.withoutLocal().mutationInput(m, rules) + literal(rules))
+	return fingerprintOption(t.withoutOptions().mutationInput(m, rules) + literal(rules))
 }
 
 // queryOptions returns the second argument of defineQuery, with its comma.
 func (t *typeModel) queryOptions(q *query.Query, c config.Query) string {
 	var options []string
 	if t.edition < wholeResponses {
-		options = append(options, fingerprintOption(t.withoutLocal().rowInterface("", c.Entity, q.Table, q.Columns, q.Nested...)))
+		options = append(options, fingerprintOption(t.withoutOptions().rowInterface("", c.Entity, q.Table, q.Columns, q.Nested...)))
 	}
 	if names := reservedInputs(q); names != nil {
 		options = append(options, "reserved: "+literal(names))
 	}
 	shape, hasShape := offlineShape(q, c)
-	if t.local && hasShape {
+	if t.Local && hasShape {
 		if t.edition >= wholeResponses {
 			removeIdentifiers(&shape)
 		}
 		options = append(options, "shape: "+literal(shape))
 	}
-	if t.local && t.edition < wholeResponses && c.Entity != "" {
+	if t.Local && t.edition < wholeResponses && c.Entity != "" {
 		options = append(options, "template: "+literal(templateOf(q, c, hasShape)))
+	}
+	if t.ORM {
+		options = append(options, t.queryNames(q))
 	}
 	if options == nil {
 		return ""

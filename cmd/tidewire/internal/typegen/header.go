@@ -7,14 +7,41 @@ import (
 	"strings"
 )
 
-// localLine follows the first line of a module that was generated with --local. The first line is
-// the same in all, because `tidewire dev` recognizes its own files by it.
-const localLine = "// Options: --local\n"
+// Options are the flags that change a module. The zero value has none.
+type Options struct {
+	// Local allows for optimistic rows, and adds what offline results need.
+	Local bool
+	// ORM gives rows and inputs camelCase names and Dates.
+	ORM bool
+}
 
-// IsLocal reports whether a module says that it was generated with --local.
-func IsLocal(module []byte) bool {
-	_, rest, _ := bytes.Cut(module, []byte("\n"))
-	return bytes.HasPrefix(rest, []byte(localLine))
+// Flags returns the options as a command line has them, each after a space.
+func (o Options) Flags() (flags string) {
+	if o.Local {
+		flags += " --local"
+	}
+	if o.ORM {
+		flags += " --orm"
+	}
+	return flags
+}
+
+// optionsPrefix begins the second line of a module that was generated with options. The first line
+// is the same in all, because `tidewire dev` recognizes its own files by it.
+const optionsPrefix = "// Options:"
+
+// localLine is that line for --local alone.
+const localLine = optionsPrefix + " --local\n"
+
+// OptionsOf returns the options with which a module says that it was generated.
+func OptionsOf(module []byte) Options {
+	_, rest, _ := strings.Cut(string(module), "\n")
+	line, _, _ := strings.Cut(rest, "\n")
+	if !strings.HasPrefix(line, optionsPrefix) {
+		return Options{}
+	}
+	flags := strings.Fields(line)
+	return Options{Local: slices.Contains(flags, "--local"), ORM: slices.Contains(flags, "--orm")}
 }
 
 // packageType refers to a type of the package, and makes the header import them.
@@ -29,10 +56,10 @@ func (t *typeModel) packageType(name string) string {
 func (t *typeModel) header() []byte {
 	var b bytes.Buffer
 	b.WriteString("// Written by `tidewire types`. Do not edit.\n")
-	if t.local {
-		b.WriteString(localLine)
+	if flags := t.Flags(); flags != "" {
+		b.WriteString(optionsPrefix + flags + "\n")
 	}
-	var imports []string
+	var imports, translated []string
 	for _, f := range familiesOf(t.cfg) {
 		_, entry := t.familyImport(f)
 		imports = append(imports, entry)
@@ -41,10 +68,13 @@ func (t *typeModel) header() []byte {
 		imports = append(imports, "defineEntity")
 	}
 	if len(t.Mutations) > 0 {
-		imports = append(imports, "defineMutation")
+		translated = append(translated, "defineMutation")
 	}
 	if len(t.Queries) > 0 {
-		imports = append(imports, "defineQuery")
+		translated = append(translated, "defineQuery")
+	}
+	if !t.ORM {
+		imports = append(imports, translated...)
 	}
 	slices.Sort(imports)
 	if t.namespace != "" {
@@ -55,5 +85,30 @@ func (t *typeModel) header() []byte {
 	} else {
 		b.WriteString("export {}\n")
 	}
+	if t.ORM {
+		t.importORM(&b, translated)
+	}
 	return b.Bytes()
+}
+
+// importORM imports the functions that define queries and mutations from tidewire/orm, together
+// with whatever else the module uses of that entry.
+func (t *typeModel) importORM(b *bytes.Buffer, imports []string) {
+	if t.usesJSON {
+		fmt.Fprintf(b, "import type { %s } from 'tidewire/orm'\n", ormJSON)
+	}
+	if len(t.entities) > 0 {
+		imports = append(imports, importOf("registerEntities", t.registerName()))
+	}
+	if len(imports) > 0 {
+		fmt.Fprintf(b, "import { %s } from 'tidewire/orm'\n", strings.Join(imports, ", "))
+	}
+}
+
+// importOf returns the entry of an import that gives an export a local name.
+func importOf(exported, local string) string {
+	if local == exported {
+		return local
+	}
+	return exported + " as " + local
 }

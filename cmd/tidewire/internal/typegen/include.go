@@ -10,14 +10,14 @@ import (
 // includeFields returns the members that includes add to a row type.
 func (t *typeModel) includeFields(includes []*query.Nested) (members []string) {
 	for _, n := range includes {
-		typ := TypeOf(n.Type)
+		typ := t.cellType(n.Type)
 		if q := n.Query; !n.Aggregate() {
-			typ = objectOf(append(fields(q.Table, q.Columns, t.optimistic(n.Entity)), t.includeFields(q.Nested)...))
+			typ = objectOf(append(t.fields(q.Table, q.Columns, t.optimistic(n.Entity)), t.includeFields(q.Nested)...))
 		}
 		if n.Kind == "many" {
-			typ = "ReadonlyArray<" + typ + ">"
+			typ = t.listOf(typ)
 		}
-		members = append(members, "readonly "+field(n.Name, typ, false, n.Kind != "many" && n.Kind != "count"))
+		members = append(members, "readonly "+t.field(n.Name, typ, false, n.Kind != "many" && n.Kind != "count"))
 	}
 	return members
 }

@@ -11,16 +11,16 @@ import (
 )
 
 // inputField returns a member of an input type. typ is what the write takes, and rules narrow it.
-func inputField(rules inputs.Rules, p write.Param, typ string) string {
+func (t *typeModel) inputField(rules inputs.Rules, p write.Param, typ string) string {
 	r := rules.Find(p.Name)
 	if r == nil || r.Unlisted {
-		return field(p.Name, typ, p.Optional, p.Null)
+		return t.field(p.Name, typ, p.Optional, p.Null)
 	}
 	untyped := p.Type.Kind == row.Null && !p.List
 	if untyped || r.In != nil {
 		typ = cmp.Or(declaredType(r), typ)
 	}
-	return field(p.Name, typ, r.Optional || r.Default != nil, r.Optional && (p.Null || untyped))
+	return t.field(p.Name, typ, r.Optional || r.Default != nil, r.Optional && (p.Null || untyped))
 }
 
 // declaredType returns the type that a rule alone gives an input, or "".

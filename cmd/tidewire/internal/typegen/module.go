@@ -1,6 +1,7 @@
 package typegen
 
 import (
+	"cmp"
 	"encoding/json"
 	"regexp"
 	"slices"
@@ -14,6 +15,9 @@ import (
 type module struct {
 	interfaces  map[string]string // as object types
 	definitions []definition
+	// serverNames has the database's names of the members that --orm has renamed in the definition
+	// that is being read.
+	serverNames map[string]string
 }
 
 // definition is a call such as defineQuery<Input, Row>('name', { options }).
@@ -23,11 +27,14 @@ type definition struct {
 	input, output string
 	aliases       []string
 	rules         inputs.Rules
+	serverNames   map[string]string
 }
 
 var (
 	interfaceLines = regexp.MustCompile(`(?m)^export interface (\S+) \{\n((?:  .*\n)*)\}`)
 	definitionLine = regexp.MustCompile(`(?m)^export const \S+ = (?:/\* @__PURE__ \*/ )?define(Query|Mutation|Channel|Stream|Document)_*(.*)\)$`)
+	// renaming matches an entry of the option names, such as due_at: ['dueAt'.
+	renaming = regexp.MustCompile(`'?([^\s']+)'?: \['([^']+)'`)
 )
 
 func parseModule(file []byte) module {
@@ -47,6 +54,11 @@ func parseModule(file []byte) module {
 			switch key, value := cutOutside(option, ':'); key {
 			case "aliases":
 				d.aliases = splitOutside(inside(value), ',')
+			case "names":
+				d.serverNames = map[string]string{}
+				for _, entry := range renaming.FindAllStringSubmatch(value, -1) {
+					d.serverNames[entry[2]] = entry[1]
+				}
 			case "input":
 				if json.Unmarshal([]byte(value), &d.rules) != nil || slices.Contains(d.rules, nil) {
 					d.rules = nil
@@ -87,7 +99,9 @@ func (m module) parseType(text string) (t tsType) {
 			return m.parseType(arguments[2])
 		case strings.HasSuffix(generic, ".Filter"):
 			t.addFilter(generic, arguments)
-		case generic == "ReadonlyArray", strings.HasSuffix(generic, ".Sort"):
+		case part == ormJSON:
+			t.scalars = append(t.scalars, "unknown")
+		case generic == "ReadonlyArray", generic == "Array", strings.HasSuffix(generic, ".Sort"):
 			t.item = strings.TrimSuffix(rest, ">")
 		case strings.HasSuffix(part, "[]"):
 			t.item = strings.Trim(strings.TrimSuffix(strings.TrimPrefix(part, "readonly "), "[]"), "()")
@@ -98,6 +112,9 @@ func (m module) parseType(text string) (t tsType) {
 		default:
 			t.scalars = append(t.scalars, part)
 		}
+	}
+	for i, member := range t.members {
+		t.members[i].name = cmp.Or(m.serverNames[member.name], member.name)
 	}
 	return t
 }

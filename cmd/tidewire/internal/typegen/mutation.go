@@ -63,7 +63,7 @@ func (t *typeModel) writeMutationTypes(b *bytes.Buffer) {
 
 // valueType returns the type of what a client may write into a column.
 func (t *typeModel) valueType(of row.Type) string {
-	if typ := TypeOf(of); typ != "unknown" || t.edition >= looseInputs {
+	if typ := t.typeOf(of); typ != "unknown" || t.edition >= looseInputs {
 		return typ
 	}
 	return t.packageType("JsonInput")

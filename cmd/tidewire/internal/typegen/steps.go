@@ -42,7 +42,7 @@ func (t *typeModel) stepsOption(steps []write.StepDescription, params []write.Pa
 // keyInput returns the optional input through which a page gives a named step's new row a temporary
 // key, such as ticketId, or "" if the step has none.
 func (t *typeModel) keyInput(s write.StepDescription, params []write.Param) string {
-	if !t.local || s.Name == "" || s.List != "" || !s.Inserts || s.On != nil || len(s.Key) != 1 {
+	if !t.Local || s.Name == "" || s.List != "" || !s.Inserts || s.On != nil || len(s.Key) != 1 {
 		return ""
 	}
 	if value, set := s.Values[s.Key[0]]; set && !strings.HasPrefix(fmt.Sprint(value), "$new.") {
@@ -118,11 +118,11 @@ func (t *typeModel) stepsInput(steps []write.StepDescription, params []write.Par
 		if p.List {
 			typ = "ReadonlyArray<" + t.itemType(steps, p, membersOf(rules, p.Name)) + ">"
 		}
-		members = append(members, inputField(rules, p, typ))
+		members = append(members, t.inputField(rules, p, typ))
 	}
 	for _, s := range steps {
 		if name := t.keyInput(s, params); name != "" {
-			members = append(members, field(name, "string", true, false))
+			members = append(members, t.field(name, "string", true, false))
 		}
 	}
 	return t.inputOf(members)
@@ -135,7 +135,7 @@ func (t *typeModel) itemType(steps []write.StepDescription, list write.Param, ru
 		if p.Name == "" {
 			return orNull(t.stepValueType(readers, "$item", p), p.Null)
 		}
-		members = append(members, inputField(rules, p, t.stepValueType(readers, "$item."+p.Name, p)))
+		members = append(members, t.inputField(rules, p, t.stepValueType(readers, "$item."+p.Name, p)))
 	}
 	if members == nil {
 		return "unknown"
@@ -149,7 +149,7 @@ func (t *typeModel) stepValueType(steps []write.StepDescription, value string, p
 	for _, s := range steps {
 		for column, temporary := range t.entities[s.Entity].temporary {
 			if temporary && (isText(s.Values[column], value) || isText(s.KeyValues[column], value)) {
-				return orTemporary(TypeOf(p.Type))
+				return orTemporary(t.typeOf(p.Type))
 			}
 		}
 	}
@@ -180,9 +180,9 @@ func (t *typeModel) stepsResult(m config.Mutation, steps []write.StepDescription
 			typ = countType
 		}
 		if s.List != "" {
-			typ = "ReadonlyArray<" + typ + ">"
+			typ = t.listOf(typ)
 		}
-		members = append(members, "readonly "+field(s.Name, typ, false, false))
+		members = append(members, "readonly "+t.field(s.Name, typ, false, false))
 	}
 	if members == nil {
 		return "null"

@@ -58,8 +58,9 @@ export function createActorClient(
     expectAllowed: (action: Action, detail?: unknown) => expect('allowed', action, detail),
     expectDenied: (action: Action, detail?: unknown) => expect('denied', action, detail),
     async read(query, { signal } = {}) {
-      const list = await readNow(options, typeof query === 'string' ? { query } : query, signal)
-      return list._rows as never
+      const ref: QueryRef<unknown> = typeof query === 'string' ? { query } : query
+      const { _rows: rows } = await readNow(options, ref, signal)
+      return (ref._names?.row.shown(rows) ?? rows) as never
     },
   }
   return Object.assign(createClient(options), assertions)

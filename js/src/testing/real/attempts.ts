@@ -60,7 +60,8 @@ export class Attempts {
       const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': randomId() }
       const body = `{"input":${encodeJSON(input)}}`
       const text = await this.#request('POST', `mutations/${encodeURIComponent(mutation)}`, headers, body)
-      const result = resultOf(options, JSON.parse(text) as Answer)
+      const answered = resultOf(options, JSON.parse(text) as Answer)
+      const result = options._names?.result.to('page', answered) ?? answered
       return { _verdict: 'allowed', _action: action, _result: result, _explain: saying('These hold:', ...rules) }
     } catch (error) {
       if (!(error instanceof TidewireError)) throw error
