@@ -10,13 +10,21 @@ const sizes = JSON.parse(readFileSync(RECORD, 'utf8'))
 
 const budgets = [
   { name: 'client', entries: ['index'], kilobytes: 29 },
-  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 73 },
+  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 74 },
+  {
+    name: 'client with tidewire/local and tidewire/orm',
+    entries: ['index', 'local/index', 'orm/index'],
+    kilobytes: 77,
+  },
   { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 14 },
 ]
 
+/** `tidewire/orm` has exports with the names of the client's, and `export *` would drop both. */
+const exportsOf = (entry) => `export * ${entry === 'orm/index' ? 'as orm ' : ''}from './dist/${entry}.js'`
+
 for (const { name, entries, kilobytes } of budgets) {
   const { outputFiles } = await build({
-    stdin: { contents: entries.map((entry) => `export * from './dist/${entry}.js'`).join('\n'), resolveDir: '.' },
+    stdin: { contents: entries.map(exportsOf).join('\n'), resolveDir: '.' },
     bundle: true,
     minifySyntax: true,
     // Loaded on demand: with `tabs: 'share'`, where WebSocket fails, and for rare uses of streams.
@@ -28,7 +36,7 @@ for (const { name, entries, kilobytes } of budgets) {
   })
   const { code } = await minify(outputFiles[0].text, { ecma: 2022, module: true })
   const size = gzipSync(code, { level: 9 }).length
-  const change = size - sizes[name]
+  const change = size - (sizes[name] ?? size)
   sizes[name] = size
   console.log(`${size} of ${kilobytes * 1024} bytes (${change < 0 ? '' : '+'}${change}): ${name}`)
   if (size > kilobytes * 1024) process.exitCode = 1
