@@ -57,7 +57,7 @@ beforeEach(async () => {
 })
 
 const guestOf = (link: string) => app.as({ id: 'guest', claims: { link } })
-const tomorrow = () => new Date(Date.now() + 24 * 3600 * 1000).toISOString()
+const tomorrow = () => new Date(Date.now() + 24 * 3600 * 1000)
 
 type Actor = ReturnType<typeof app.as>
 
@@ -128,9 +128,9 @@ test("others' messages are unread until the user's marker passes them", async ()
     (await actor.read(api.workspaces())).find(({ id }) => id === workspace)?.conversations
   const bob = app.as('bob')
   expect(await unread(app.as('ann'))).toMatchObject([{ unread: 0 }])
-  await bob.expectAllowed(api.markRead({ conversation, seen: '2020-01-01T00:00:00Z' }))
+  await bob.expectAllowed(api.markRead({ conversation, seen: new Date('2020-01-01') }))
   expect(await unread(bob)).toMatchObject([{ unread: 1 }])
   const [message] = await bob.read(api.messages({ conversation }))
-  await bob.expectAllowed(api.markRead({ conversation, seen: message.created_at }))
+  await bob.expectAllowed(api.markRead({ conversation, seen: message.createdAt }))
   expect(await unread(bob)).toMatchObject([{ unread: 0 }])
 })

@@ -1,7 +1,24 @@
 // Written by `tidewire types`. Do not edit.
-// Options: --local
+// Options: --local --orm
 import type * as tw from 'tidewire'
-import { defineChannel, defineDocument, defineEntity, defineMutation, defineQuery, defineStream } from 'tidewire'
+import { defineChannel, defineDocument, defineEntity, defineStream } from 'tidewire'
+import type { Json } from 'tidewire/orm'
+import { defineMutation, defineQuery, registerEntities } from 'tidewire/orm'
+
+registerEntities({
+  author: {},
+  conversation: { created_at: ['createdAt', 'date'], organization_id: ['organizationId'] },
+  invitation: { organization_id: ['organizationId'] },
+  invitingWorkspace: {},
+  link: { conversation_id: ['conversationId'], expires_at: ['expiresAt', 'date'] },
+  marker: { conversation_id: ['conversationId'], seen: ['seen', 'date'], user_id: ['userId'] },
+  member: { created_at: ['createdAt', 'date'], organization_id: ['organizationId'], user_id: ['userId'] },
+  message: { created_at: ['createdAt', 'date'] },
+  user: {},
+  version: { conversation_id: ['conversationId'], created_at: ['createdAt', 'date'] },
+  visit: { at: ['at', 'date'], user_id: ['userId'] },
+  workspace: {},
+})
 
 /** A record of author. */
 export interface AuthorRecord {
@@ -13,16 +30,16 @@ export const authorRecord = /* @__PURE__ */ defineEntity<AuthorRecord>('author')
 /** A record of conversation. */
 export interface ConversationRecord {
   readonly id: string
-  readonly organization_id: string
+  readonly organizationId: string
   readonly title: string
-  readonly created_at: string
+  readonly createdAt: Date
 }
 export const conversationRecord = /* @__PURE__ */ defineEntity<ConversationRecord>('conversation')
 
 /** A record of invitation. */
 export interface InvitationRecord {
   readonly id: string
-  readonly organization_id: string
+  readonly organizationId: string
   readonly email: string
 }
 export const invitationRecord = /* @__PURE__ */ defineEntity<InvitationRecord>('invitation')
@@ -37,26 +54,26 @@ export const invitingWorkspaceRecord = /* @__PURE__ */ defineEntity<InvitingWork
 /** A record of link. */
 export interface LinkRecord {
   readonly id: string
-  readonly conversation_id: string
-  readonly expires_at: string
+  readonly conversationId: string
+  readonly expiresAt: Date
 }
 export const linkRecord = /* @__PURE__ */ defineEntity<LinkRecord>('link')
 
 /** A record of marker. */
 export interface MarkerRecord {
-  readonly conversation_id: string
-  readonly user_id: string
-  readonly seen: string
+  readonly conversationId: string
+  readonly userId: string
+  readonly seen: Date
 }
 export const markerRecord = /* @__PURE__ */ defineEntity<MarkerRecord>('marker')
 
 /** A record of member. */
 export interface MemberRecord {
   readonly id: string
-  readonly organization_id: string
-  readonly user_id: string
+  readonly organizationId: string
+  readonly userId: string
   readonly role: string
-  readonly created_at: string
+  readonly createdAt: Date
 }
 export const memberRecord = /* @__PURE__ */ defineEntity<MemberRecord>('member')
 
@@ -65,9 +82,9 @@ export interface MessageRecord {
   readonly id: string
   readonly chat: string
   readonly author: string
-  readonly created_at: string
+  readonly createdAt: Date
   readonly body: string | null
-  readonly message: unknown
+  readonly message: Json
   readonly position: number | null
   readonly status: string | null
   readonly stream: string | null
@@ -87,17 +104,17 @@ export const userRecord = /* @__PURE__ */ defineEntity<UserRecord>('user')
 /** A record of version. */
 export interface VersionRecord {
   readonly id: number
-  readonly conversation_id: string
+  readonly conversationId: string
   readonly label: string
-  readonly created_at: string
+  readonly createdAt: Date
 }
 export const versionRecord = /* @__PURE__ */ defineEntity<VersionRecord>('version')
 
 /** A record of visit. */
 export interface VisitRecord {
-  readonly user_id: string
+  readonly userId: string
   readonly online: boolean
-  readonly at: string
+  readonly at: Date
 }
 export const visitRecord = /* @__PURE__ */ defineEntity<VisitRecord>('visit')
 
@@ -128,27 +145,27 @@ export interface Entities {
 export interface WorkspacesRow {
   readonly id: string
   readonly name: string
-  readonly conversations: ReadonlyArray<{ readonly id: string; readonly organization_id: string; readonly title: string; readonly created_at: string; readonly unread: number }>
+  readonly conversations: Array<{ readonly id: string; readonly organizationId: string; readonly title: string; readonly createdAt: Date; readonly unread: number }>
 }
-export const workspaces = /* @__PURE__ */ defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { fingerprint: '907874891c77', shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","id":"5214897c6d45","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at","unread"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"organization_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"parent.id"},{"op":"or","args":[{"op":"const","value":true},{"op":"const","value":true}]}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50,"include":{"unread":{"kind":"count","id":"ffbbe507234d","counted":{"of":"message","key":["id"],"on":{"chat":"id"},"where":{"engine":"postgresql","columns":{"author":{"type":"text"},"chat":{"type":"uuid"},"created_at":{"type":"timestamptz"}},"where":{"op":"and","args":[{"op":"=","column":"chat","param":"parent.id"},{"op":"and","args":[{"op":"\u003c\u003e","column":"author","param":"actor.id"},{"op":"not set","exact":false}]}]}}}}}}}}, template: {"fingerprint":"c70acb3a68a3"} })
+export const workspaces = /* @__PURE__ */ defineQuery<tw.NoInput, WorkspacesRow>('workspaces', { fingerprint: '907874891c77', shape: {"of":"workspace","key":["id"],"columns":["id","name","conversations"],"order":{"engine":"postgresql","columns":[{"name":"name","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"name","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{},"include":{"conversations":{"kind":"many","id":"5214897c6d45","on":{"organization_id":"id"},"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at","unread"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"organization_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"parent.id"},{"op":"or","args":[{"op":"const","value":true},{"op":"const","value":true}]}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":50,"include":{"unread":{"kind":"count","id":"ffbbe507234d","counted":{"of":"message","key":["id"],"on":{"chat":"id"},"where":{"engine":"postgresql","columns":{"author":{"type":"text"},"chat":{"type":"uuid"},"created_at":{"type":"timestamptz"}},"where":{"op":"and","args":[{"op":"=","column":"chat","param":"parent.id"},{"op":"and","args":[{"op":"\u003c\u003e","column":"author","param":"actor.id"},{"op":"not set","exact":false}]}]}}}}}}}}, template: {"fingerprint":"c70acb3a68a3"}, names: { input: {}, row: { conversations: ['conversations', { created_at: ['createdAt', 'date'], organization_id: ['organizationId'] }] } } })
 
 /** A row of conversation. */
 export interface ConversationRow {
   readonly id: string
-  readonly organization_id: string
+  readonly organizationId: string
   readonly title: string
-  readonly created_at: string
+  readonly createdAt: Date
 }
-export const conversation = /* @__PURE__ */ defineQuery<{ id: string }, ConversationRow>('conversation', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"}},"where":{"op":"=","column":"id","param":"id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"id":null}}, template: {"fingerprint":"ce99e25870a0"} })
+export const conversation = /* @__PURE__ */ defineQuery<{ id: string }, ConversationRow>('conversation', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"}},"where":{"op":"=","column":"id","param":"id"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"params":{"id":null}}, template: {"fingerprint":"ce99e25870a0"}, names: { input: {}, row: { created_at: ['createdAt', 'date'], organization_id: ['organizationId'] } } })
 
 /** A row of messages. */
 export interface MessagesRow {
   readonly id: string
   readonly chat: string
   readonly author: string
-  readonly created_at: string
+  readonly createdAt: Date
   readonly body: string | null
-  readonly message: unknown
+  readonly message: Json
   readonly position: number | null
   readonly status: string | null
   readonly stream: string | null
@@ -156,72 +173,72 @@ export interface MessagesRow {
   readonly version: number | null
   readonly user: { readonly id: string; readonly name: string } | null
 }
-export const messages = /* @__PURE__ */ defineQuery<{ conversation: string; limit?: number; from?: object; reverse?: boolean }, MessagesRow>('messages', { fingerprint: '945a0ff96ed2', shape: {"of":"message","key":["id"],"columns":["id","chat","author","created_at","body","message","position","status","stream","claim","version","user"],"where":{"engine":"postgresql","columns":{"chat":{"type":"uuid"}},"where":{"op":"=","column":"chat","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"created_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"created_at","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":51,"page":{"size":50,"max":800},"params":{"conversation":null},"include":{"user":{"kind":"one","id":"a1079c2fdd38","on":{"id":"author"},"of":"author","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}, template: {"fingerprint":"fc81117acde2"} })
+export const messages = /* @__PURE__ */ defineQuery<{ conversation: string; limit?: number; from?: object; reverse?: boolean }, MessagesRow>('messages', { fingerprint: '945a0ff96ed2', shape: {"of":"message","key":["id"],"columns":["id","chat","author","created_at","body","message","position","status","stream","claim","version","user"],"where":{"engine":"postgresql","columns":{"chat":{"type":"uuid"}},"where":{"op":"=","column":"chat","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"created_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"created_at","desc":true,"nulls":"first"},{"column":"id","desc":false,"nulls":"last"}]},"limit":51,"page":{"size":50,"max":800},"params":{"conversation":null},"include":{"user":{"kind":"one","id":"a1079c2fdd38","on":{"id":"author"},"of":"author","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.author"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}, template: {"fingerprint":"fc81117acde2"}, names: { input: {}, row: { created_at: ['createdAt', 'date'], user: ['user', {}] }, paged: true } })
 
 /** A row of versions. */
 export interface VersionsRow {
   readonly id: number
-  readonly conversation_id: string
+  readonly conversationId: string
   readonly label: string
-  readonly created_at: string
+  readonly createdAt: Date
 }
-export const versions = /* @__PURE__ */ defineQuery<{ conversation: string }, VersionsRow>('versions', { fingerprint: '8d96a13d97c6', shape: {"of":"version","key":["id"],"columns":["id","conversation_id","label","created_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":20,"params":{"conversation":null}}, template: {"fingerprint":"b4ca2d202d78"} })
+export const versions = /* @__PURE__ */ defineQuery<{ conversation: string }, VersionsRow>('versions', { fingerprint: '8d96a13d97c6', shape: {"of":"version","key":["id"],"columns":["id","conversation_id","label","created_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"int"}],"keys":[{"column":"id","desc":true,"nulls":"first"}]},"limit":20,"params":{"conversation":null}}, template: {"fingerprint":"b4ca2d202d78"}, names: { input: {}, row: { conversation_id: ['conversationId'], created_at: ['createdAt', 'date'] } } })
 
 /** A row of links. */
 export interface LinksRow {
   readonly id: string
-  readonly conversation_id: string
-  readonly expires_at: string
+  readonly conversationId: string
+  readonly expiresAt: Date
 }
-export const links = /* @__PURE__ */ defineQuery<{ conversation: string }, LinksRow>('links', { fingerprint: 'cf9cfc8e5fbf', shape: {"of":"link","key":["id"],"columns":["id","conversation_id","expires_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"expires_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"expires_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"conversation":null}}, template: {"fingerprint":"48d915f31bbb"} })
+export const links = /* @__PURE__ */ defineQuery<{ conversation: string }, LinksRow>('links', { fingerprint: 'cf9cfc8e5fbf', shape: {"of":"link","key":["id"],"columns":["id","conversation_id","expires_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"expires_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"expires_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"conversation":null}}, template: {"fingerprint":"48d915f31bbb"}, names: { input: {}, row: { conversation_id: ['conversationId'], expires_at: ['expiresAt', 'date'] } } })
 
 /** A row of shared. */
 export interface SharedRow {
   readonly id: string
-  readonly organization_id: string
+  readonly organizationId: string
   readonly title: string
-  readonly created_at: string
+  readonly createdAt: Date
 }
-export const shared = /* @__PURE__ */ defineQuery<tw.NoInput, SharedRow>('shared', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"params":{}}, template: {"fingerprint":"785001c291ba"} })
+export const shared = /* @__PURE__ */ defineQuery<tw.NoInput, SharedRow>('shared', { fingerprint: 'befcd81c73e9', shape: {"of":"conversation","key":["id"],"columns":["id","organization_id","title","created_at"],"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1,"params":{}}, template: {"fingerprint":"785001c291ba"}, names: { input: {}, row: { created_at: ['createdAt', 'date'], organization_id: ['organizationId'] } } })
 
 /** A row of people. */
 export interface PeopleRow {
   readonly id: string
-  readonly organization_id: string
-  readonly user_id: string
+  readonly organizationId: string
+  readonly userId: string
   readonly role: string
-  readonly created_at: string
+  readonly createdAt: Date
   readonly user: { readonly id: string; readonly name: string; readonly email: string } | null
-  readonly visit: { readonly user_id: string; readonly online: boolean; readonly at: string } | null
+  readonly visit: { readonly userId: string; readonly online: boolean; readonly at: Date } | null
 }
-export const people = /* @__PURE__ */ defineQuery<{ workspace: string }, PeopleRow>('people', { fingerprint: '4ee67c7daa74', shape: {"of":"member","key":["id"],"columns":["id","organization_id","user_id","role","created_at","user","visit"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"workspace"}},"order":{"engine":"postgresql","columns":[{"name":"created_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"created_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"workspace":null},"include":{"user":{"kind":"one","id":"f00be97c8576","on":{"id":"user_id"},"of":"user","key":["id"],"columns":["id","name","email"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.user_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1},"visit":{"kind":"one","id":"a2c35e10d96d","on":{"user_id":"user_id"},"of":"visit","key":["user_id"],"columns":["user_id","online","at"],"where":{"engine":"postgresql","columns":{"user_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"user_id","param":"parent.user_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"user_id","type":"text"}],"keys":[{"column":"user_id","desc":false,"nulls":"last"}]},"limit":1}}}, template: {"fingerprint":"081797135959"} })
+export const people = /* @__PURE__ */ defineQuery<{ workspace: string }, PeopleRow>('people', { fingerprint: '4ee67c7daa74', shape: {"of":"member","key":["id"],"columns":["id","organization_id","user_id","role","created_at","user","visit"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"workspace"}},"order":{"engine":"postgresql","columns":[{"name":"created_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"created_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"workspace":null},"include":{"user":{"kind":"one","id":"f00be97c8576","on":{"id":"user_id"},"of":"user","key":["id"],"columns":["id","name","email"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.user_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1},"visit":{"kind":"one","id":"a2c35e10d96d","on":{"user_id":"user_id"},"of":"visit","key":["user_id"],"columns":["user_id","online","at"],"where":{"engine":"postgresql","columns":{"user_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"user_id","param":"parent.user_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"user_id","type":"text"}],"keys":[{"column":"user_id","desc":false,"nulls":"last"}]},"limit":1}}}, template: {"fingerprint":"081797135959"}, names: { input: {}, row: { created_at: ['createdAt', 'date'], organization_id: ['organizationId'], user: ['user', {}], user_id: ['userId'], visit: ['visit', { at: ['at', 'date'], user_id: ['userId'] }] } } })
 
 /** A row of invited. */
 export interface InvitedRow {
   readonly id: string
   readonly email: string
-  readonly organization_id: string
+  readonly organizationId: string
 }
-export const invited = /* @__PURE__ */ defineQuery<{ workspace: string }, InvitedRow>('invited', { fingerprint: 'ec4a650c1b88', shape: {"of":"invitation","key":["id"],"columns":["id","email","organization_id"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"workspace"}},"order":{"engine":"postgresql","columns":[{"name":"email","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"email","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"workspace":null}}, template: {"fingerprint":"0730263254eb"} })
+export const invited = /* @__PURE__ */ defineQuery<{ workspace: string }, InvitedRow>('invited', { fingerprint: 'ec4a650c1b88', shape: {"of":"invitation","key":["id"],"columns":["id","email","organization_id"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"}},"where":{"op":"=","column":"organization_id","param":"workspace"}},"order":{"engine":"postgresql","columns":[{"name":"email","type":"text"},{"name":"id","type":"text"}],"keys":[{"column":"email","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"workspace":null}}, template: {"fingerprint":"0730263254eb"}, names: { input: {}, row: { organization_id: ['organizationId'] } } })
 
 /** A row of myInvitations. */
 export interface MyInvitationsRow {
   readonly id: string
   readonly email: string
-  readonly organization_id: string
+  readonly organizationId: string
   readonly workspace: { readonly id: string; readonly name: string } | null
 }
-export const myInvitations = /* @__PURE__ */ defineQuery<tw.NoInput, MyInvitationsRow>('myInvitations', { fingerprint: '6a282d68df76', template: {"fingerprint":"a7014b63a4bb","shape":{"of":"invitation","key":["id"],"columns":["id","email","organization_id","workspace"],"where":{"engine":"postgresql","columns":{"email":{"type":"text"}},"where":{"op":"=","column":"email","param":"actor.email"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"include":{"workspace":{"kind":"one","id":"86e43561b53f","on":{"id":"organization_id"},"of":"invitingWorkspace","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.organization_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}} })
+export const myInvitations = /* @__PURE__ */ defineQuery<tw.NoInput, MyInvitationsRow>('myInvitations', { fingerprint: '6a282d68df76', template: {"fingerprint":"a7014b63a4bb","shape":{"of":"invitation","key":["id"],"columns":["id","email","organization_id","workspace"],"where":{"engine":"postgresql","columns":{"email":{"type":"text"}},"where":{"op":"=","column":"email","param":"actor.email"}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"include":{"workspace":{"kind":"one","id":"86e43561b53f","on":{"id":"organization_id"},"of":"invitingWorkspace","key":["id"],"columns":["id","name"],"where":{"engine":"postgresql","columns":{"id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.organization_id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}}, names: { input: {}, row: { organization_id: ['organizationId'], workspace: ['workspace', {}] } } })
 
-export const startConversation = /* @__PURE__ */ defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organization_id: string; readonly title: string; readonly created_at: string }, Entities>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' }, defaults: { created_at: '$now' } }, fingerprint: 'ff7fb92de8ef' })
+export const startConversation = /* @__PURE__ */ defineMutation<{ id: string; workspace: string; title: string }, { readonly id: string; readonly organizationId: string; readonly title: string; readonly createdAt: Date }, Entities>('startConversation', { write: { of: 'conversation', key: ['id'], insert: { id: '$id', organization_id: '$workspace', title: '$title' }, defaults: { created_at: '$now' } }, fingerprint: 'ff7fb92de8ef', names: { input: {}, result: { created_at: ['createdAt', 'date'], organization_id: ['organizationId'] } } })
 
-export const sendMessage = /* @__PURE__ */ defineMutation<{ body?: string | null; conversation: string; id: string }, { readonly id: string; readonly chat: string; readonly author: string; readonly created_at: string; readonly body: string | null; readonly message: unknown; readonly position: number | null; readonly status: string | null; readonly stream: string | null; readonly claim: string | null; readonly version: number | null }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author: '$actor.id', body: '$body', chat: '$conversation', id: '$id' }, defaults: { body: null, claim: null, created_at: '$now', message: null, position: null, status: null, stream: null, version: null } }, fingerprint: '2cd13b7905c8' })
+export const sendMessage = /* @__PURE__ */ defineMutation<{ body?: string | null; conversation: string; id: string }, { readonly id: string; readonly chat: string; readonly author: string; readonly createdAt: Date; readonly body: string | null; readonly message: Json; readonly position: number | null; readonly status: string | null; readonly stream: string | null; readonly claim: string | null; readonly version: number | null }, Entities>('sendMessage', { write: { of: 'message', key: ['id'], insert: { author: '$actor.id', body: '$body', chat: '$conversation', id: '$id' }, defaults: { body: null, claim: null, created_at: '$now', message: null, position: null, status: null, stream: null, version: null } }, fingerprint: '2cd13b7905c8', names: { input: {}, result: { created_at: ['createdAt', 'date'] } } })
 
-export const markRead = /* @__PURE__ */ defineMutation<{ conversation: string; seen: string }, { readonly conversation_id: string; readonly user_id: string; readonly seen: string } | null, Entities>('markRead', { steps: [{ of: 'marker', key: ['conversation_id', 'user_id'], insert: { conversation_id: '$conversation', seen: '$seen', user_id: '$actor.id' }, where: { conversation_id: '$conversation', user_id: '$actor.id' }, update: { seen: '$seen' } }], fingerprint: '81491c63dd72' })
+export const markRead = /* @__PURE__ */ defineMutation<{ conversation: string; seen: Date }, { readonly conversationId: string; readonly userId: string; readonly seen: Date } | null, Entities>('markRead', { steps: [{ of: 'marker', key: ['conversation_id', 'user_id'], insert: { conversation_id: '$conversation', seen: '$seen', user_id: '$actor.id' }, where: { conversation_id: '$conversation', user_id: '$actor.id' }, update: { seen: '$seen' } }], fingerprint: '81491c63dd72', names: { input: { seen: ['seen', 'date'] }, result: { conversation_id: ['conversationId'], seen: ['seen', 'date'], user_id: ['userId'] } } })
 
-export const share = /* @__PURE__ */ defineMutation<{ conversation: string; until: string; id?: string }, { readonly id: string; readonly conversation_id: string; readonly expires_at: string }, Entities>('share', { write: { of: 'link', key: ['id'], insert: { conversation_id: '$conversation', expires_at: '$until', id: '$new.uuid' } }, fingerprint: '66d1fb072705' })
+export const share = /* @__PURE__ */ defineMutation<{ conversation: string; until: Date; id?: string }, { readonly id: string; readonly conversationId: string; readonly expiresAt: Date }, Entities>('share', { write: { of: 'link', key: ['id'], insert: { conversation_id: '$conversation', expires_at: '$until', id: '$new.uuid' } }, fingerprint: '66d1fb072705', names: { input: { until: ['until', 'date'] }, result: { conversation_id: ['conversationId'], expires_at: ['expiresAt', 'date'] } } })
 
-export const revoke = /* @__PURE__ */ defineMutation<{ id: string }, null, Entities>('revoke', { write: { of: 'link', key: ['id'], delete: true }, fingerprint: 'fcd84967dcd5' })
+export const revoke = /* @__PURE__ */ defineMutation<{ id: string }, null, Entities>('revoke', { write: { of: 'link', key: ['id'], delete: true }, fingerprint: 'fcd84967dcd5', names: { input: {}, result: {} } })
 
 export const conversationChannel = /* @__PURE__ */ defineChannel('conversation.{id}')
 

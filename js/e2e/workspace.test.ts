@@ -70,7 +70,7 @@ beforeAll(async () => {
   await vi.waitUntil(async () => application.exitCode !== null || (await isReady()), { timeout: SLOW, interval: 1000 })
   expect(application.exitCode, output).toBeNull()
 
-  execFileSync('tidewire', ['types', '--local', '--check', 'tidewire.gen.ts'], {
+  execFileSync('tidewire', ['types', '--local', '--orm', '--check', 'tidewire.gen.ts'], {
     cwd: root,
     env: {
       ...env,

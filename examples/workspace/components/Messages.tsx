@@ -16,7 +16,7 @@ function Message({ message: { author, parts, status, row }, me }: { message: Cha
       <header>
         <strong>{name}</strong>
         {!row?.body && <small>to the assistant</small>}
-        {row && status !== 'sending' ? <Time at={row.created_at} /> : <small>Sending…</small>}
+        {row && status !== 'sending' ? <Time at={row.createdAt} /> : <small>Sending…</small>}
       </header>
       <p>{parts.map((part) => part.type === 'text' && part.text)}</p>
       {parts.map((part) => part.type === 'file' && <Attachment key={part.url} file={part} me={me} />)}
@@ -25,7 +25,7 @@ function Message({ message: { author, parts, status, row }, me }: { message: Cha
 }
 
 /** Moves the user's marker to a time, as soon as the tab is visible. */
-function useMarker(conversation: string, seen: string | undefined) {
+function useMarker(conversation: string, seen: Date | undefined) {
   const mark = useMutation(markRead)
   useEffect(() => {
     const update = () => void (seen && !document.hidden && mark({ conversation, seen }))
@@ -37,8 +37,8 @@ function useMarker(conversation: string, seen: string | undefined) {
 
 /** The newest message is first in the DOM, and the style reverses that to keep it in view. */
 export function Messages({ conversation, chat, me }: { conversation: string; chat: Chat; me: User }) {
-  const times = chat.messages.flatMap(({ row, status }) => (row && status !== 'sending' ? row.created_at : []))
-  useMarker(conversation, me.isGuest || chat.hasNewer ? undefined : times.sort().at(-1))
+  const times = chat.messages.flatMap(({ row, status }) => (row && status !== 'sending' ? row.createdAt : []))
+  useMarker(conversation, me.isGuest || chat.hasNewer ? undefined : times.sort((a, b) => +a - +b).at(-1))
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: Keys must scroll the list.
     <div className="messages" role="log" tabIndex={0}>

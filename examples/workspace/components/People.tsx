@@ -25,7 +25,7 @@ export function People({ workspace, me }: { workspace: string; me: string }) {
   if (status === 'loading') return <main className="page" />
   if (rows.length === 0) return <Gone />
 
-  const isOwner = rows.some((member) => member.user_id === me && member.role === 'owner')
+  const isOwner = rows.some((member) => member.userId === me && member.role === 'owner')
   const invite = (email: string) =>
     authClient.organization.inviteMember({ organizationId: workspace, email, role: 'member' })
   const remove = (id: string) =>

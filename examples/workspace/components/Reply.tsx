@@ -54,7 +54,7 @@ export function Reply({ chat, turn, me }: Props) {
       </span>
       <header>
         <strong>Assistant</strong>
-        {row && <Time at={row.created_at} />}
+        {row && <Time at={row.createdAt} />}
       </header>
       {parts.map((part, index) => {
         // biome-ignore lint/suspicious/noArrayIndexKey: Parts have no id, and are only appended.

@@ -18,11 +18,11 @@ export function Share({ conversation }: { conversation: string }) {
       <div id="share" className="card" popover="auto">
         <h2>Share this conversation</h2>
         <p className="muted">Anyone with a link can read its messages and its note for a week.</p>
-        {rows.map(({ id, expires_at }) => (
+        {rows.map(({ id, expiresAt }) => (
           <div key={id} className="row">
             <input aria-label="Link" readOnly value={`${location.origin}/s/${id}`} onFocus={(e) => e.target.select()} />
             <small>
-              Expires <Time at={expires_at} />
+              Expires <Time at={expiresAt} />
             </small>
             <button type="button" className="plain" onClick={() => remove({ id })}>
               Revoke
@@ -33,7 +33,7 @@ export function Share({ conversation }: { conversation: string }) {
           type="button"
           className="primary"
           disabled={!!create.pending}
-          onClick={() => create({ conversation, until: new Date(Date.now() + WEEK_MS).toISOString() })}
+          onClick={() => create({ conversation, until: new Date(Date.now() + WEEK_MS) })}
         >
           Create link
         </button>

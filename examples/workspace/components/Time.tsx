@@ -8,11 +8,11 @@ function format(time: Date): string {
 const subscribe = () => () => {}
 
 /** Shows a time in the user's zone. The server does not know that zone, and renders no text. */
-export function Time({ at }: { at: string }) {
+export function Time({ at }: { at: Date }) {
   const text = useSyncExternalStore(
     subscribe,
-    () => format(new Date(at)),
+    () => format(at),
     () => '',
   )
-  return <time dateTime={at}>{text}</time>
+  return <time dateTime={at.toISOString()}>{text}</time>
 }

@@ -15,12 +15,12 @@ export function Versions({ conversation, saved }: { conversation: string; saved:
       <div id="versions" className="card" popover="auto">
         <h2>Versions of the note</h2>
         <p className="muted">A restore changes the note for everyone, and keeps what it replaces.</p>
-        {rows.map(({ id, label, created_at }) => (
+        {rows.map(({ id, label, createdAt }) => (
           <AuthForm key={id} className="row" onSubmit={() => restoreVersion(id)}>
             <span>
               {label}
               <small>
-                <Time at={created_at} />
+                <Time at={createdAt} />
               </small>
             </span>
             <button type="submit" disabled={!saved}>
