@@ -276,7 +276,7 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation, rules inputs.Rules)
 	return t.inputOf(members)
 }
 
-// takesTemporaryKey reports whether an insert has an input for a temporary key, which is never sent.
+// takesTemporaryKey reports whether an insert takes a temporary key, which is never sent.
 func takesTemporaryKey(m server.DeclaredMutation, w write.Description) bool {
 	if m.Insert == nil || len(w.Key) != 1 || slices.ContainsFunc(w.Params, func(p write.Param) bool { return p.Name == w.Key[0] }) {
 		return false
