@@ -51,6 +51,9 @@ const recipes = "docs/guides/recipes.md"
 // schemaChanges has the steps of one application, which js/e2e/guide-schema-changes.test.ts takes.
 const schemaChanges = "docs/guides/schema-changes.md"
 
+// existingApp changes one application, and js/e2e/guide-existing-app.test.ts follows it.
+const existingApp = "docs/guides/existing-app.md"
+
 // example is a block of code in the documentation.
 type example struct{ page, language, text string }
 
@@ -90,7 +93,7 @@ func examples(t *testing.T) (found []example) {
 func in(t *testing.T, languages string) (some []example) {
 	t.Helper()
 	for _, e := range examples(t) {
-		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.language != "" && strings.Contains(languages, e.language) {
+		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.page != existingApp && e.language != "" && strings.Contains(languages, e.language) {
 			some = append(some, e)
 		}
 	}
@@ -114,7 +117,7 @@ func TestEveryExampleOfTheDocumentationIsKnown(t *testing.T) {
 		_, skipped := notRun[e.String()]
 		known := strings.Contains("go yaml sh sql ts tsx vue svelte "+frameworks, e.language) && e.language != ""
 		isDiagram := e.language == "mermaid"
-		if !skipped && !known && !isDiagram && e.page != schemaChanges {
+		if !skipped && !known && !isDiagram && e.page != schemaChanges && e.page != existingApp {
 			t.Errorf("no test runs %s", e)
 		}
 		delete(left, e.String())

@@ -32,6 +32,7 @@ const PROGRAMS = [
       'documents-*',
       'durable-chat',
       'filter-bar',
+      'guide-existing-app',
       'guide-rules',
       'guide-schema-changes',
       'predictions',

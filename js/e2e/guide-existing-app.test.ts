@@ -1,0 +1,158 @@
+// Follows the guide "Add Tidewire to an existing application" in e2e/locked/existing-app.
+import { type ChildProcess, execSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, beforeAll, expect, inject, it } from 'vitest'
+import { launch, recordTexts, screenshot, screenshotFolder, troubles } from './browser.js'
+import { installLocked, unpackTidewire } from './locked.js'
+import { startPostgres } from './postgres.js'
+import { freePort, until } from './server.js'
+import { pack } from './starter.js'
+
+const folder = mkdtempSync(join(inject('folder'), 'existing-app-'))
+const env = { ...process.env, PATH: `${dirname(inject('binary'))}:${process.env.PATH}`, NEXT_TELEMETRY_DISABLED: '1' }
+const running = new Set<ChildProcess>()
+
+let browser: Browser
+let postgres: NonNullable<Awaited<ReturnType<typeof startPostgres>>>
+let url: string
+let startTidewire: () => Promise<ChildProcess>
+let tidewire: ChildProcess
+
+/** Runs a command in a process group of its own, until an address responds. */
+async function start(command: string, address: string, more: object = {}): Promise<ChildProcess> {
+  const options = { cwd: folder, env: { ...env, ...more }, detached: true }
+  const child = spawn('sh', ['-c', `exec ${command}`], options)
+  running.add(child)
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (output += data))
+  child.on('exit', () => running.delete(child))
+  await until(command, async () => {
+    if (!running.has(child)) throw new Error(`${command} has ended: ${output}`)
+    return !!(await fetch(address).catch(() => undefined))?.ok
+  })
+  return child
+}
+
+async function stop(child: ChildProcess): Promise<void> {
+  process.kill(-(child.pid as number), 'SIGKILL')
+  await once(child, 'exit')
+}
+
+/** Applies a diff whose first line names its file. It creates a file that does not exist. */
+function apply(diff: string): void {
+  const [header = '', ...lines] = diff.trimEnd().split('\n')
+  const file = join(folder, header.replace('+++ ', ''))
+  const without = (sign: string) =>
+    lines.flatMap((line) => (line.startsWith(sign) ? [] : `${line.slice(1)}\n`)).join('')
+  const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
+  expect(text).toContain(without('+'))
+  mkdirSync(dirname(file), { recursive: true })
+  writeFileSync(
+    file,
+    text.replace(without('+'), () => without('-')),
+  )
+}
+
+beforeAll(async () => {
+  const [appPort, port] = [await freePort(), await freePort()]
+  url = `http://localhost:${appPort}`
+  const guide = readFileSync(new URL('../../docs/guides/existing-app.md', import.meta.url), 'utf8')
+    .replaceAll(':3000', `:${appPort}`)
+    .replaceAll(':8080', `:${port}`)
+  const blocks = (language: string) =>
+    [...guide.matchAll(/^```(\w+)\n(.*?)^```$/gms)].flatMap(([, one, text = '']) => (one === language ? text : []))
+
+  installLocked('existing-app', folder)
+  unpackTidewire(folder, pack())
+  postgres = (await startPostgres()) ?? (await Promise.reject(new Error('PostgreSQL is not installed')))
+  postgres.sql(readFileSync(join(folder, 'schema.sql'), 'utf8'))
+  postgres.sql(`INSERT INTO members VALUES ('ann', 1), ('bob', 1), ('eve', 2);
+    INSERT INTO tasks (team_id, title, created_at) VALUES (1, 'old', '2026-01-02 03:04:05.678'), (2, 'secret', now())`)
+  appendFileSync(join(folder, '.env'), `DATABASE_URL=${postgres.url}`)
+
+  writeFileSync(join(folder, 'tidewire.yaml'), blocks('yaml').join(''))
+  const [addSecret = '', dev = ''] = blocks('sh').join('').split('\n')
+  execSync(addSecret, { cwd: folder })
+  startTidewire = () => start(`${dev} --no-open --port ${port}`, `http://127.0.0.1:${port}/readyz`)
+  tidewire = await startTidewire()
+  await until('the types', () => existsSync(join(folder, 'app/tidewire.gen.ts')))
+  for (const diff of blocks('diff')) apply(diff)
+
+  // The build checks the types, so `TaskRow` must take a live row for the ORM's model.
+  const production = { NODE_ENV: 'production' }
+  execSync('npx next build >&2', { cwd: folder, env: { ...env, ...production }, stdio: 'pipe' })
+  await start(`npx next start --hostname 127.0.0.1 --port ${appPort}`, url, production)
+  browser = await launch()
+}, 600_000)
+
+afterAll(async () => {
+  await browser?.close()
+  await Promise.all([...running].map(stop))
+  await postgres?.stop()
+})
+
+async function signIn(user: string) {
+  const tab = await browser.newPage()
+  const problems = troubles(tab)
+  await tab.goto(`${url}/login/${user}`)
+  return Object.assign(tab, { problems })
+}
+
+/** Waits until a page has these titles. That of a task which is done ends with `!`. */
+async function shows(tab: Page, titles: string): Promise<void> {
+  const read = (labels: Element[]) =>
+    labels.map((label) => label.textContent.split(' ')[0] + (label.querySelector(':checked') ? '!' : '')).join(' ')
+  await expect.poll(() => tab.locator('label').evaluateAll(read)).toBe(titles)
+}
+
+async function submit(tab: Page, title: string): Promise<void> {
+  await tab.getByLabel('New task').fill(title)
+  await tab.getByLabel('New task').press('Enter')
+}
+
+it('the list is live and optimistic for two users, and empty for a stranger', async () => {
+  const [ann, bob, eve] = [await signIn('ann'), await signIn('bob'), await signIn('eve')]
+  await shows(ann, 'old')
+  await shows(bob, 'old')
+  expect(await ann.locator('time').innerText()).toBe('2026-01-02T03:04:05.678Z')
+
+  // Ann sees her task, and ticks it, before her request has reached the backend.
+  const texts = await recordTexts(ann.locator('form'))
+  let release = () => {}
+  const released = new Promise<void>((resolve) => {
+    release = resolve
+  })
+  await ann.route('**/api/trpc/**', (route) => released.then(() => route.continue()))
+  await submit(ann, 'new')
+  await ann.getByLabel('new 2').click()
+  await shows(ann, 'old new!')
+  await shows(bob, 'old')
+  release()
+  await shows(bob, 'old new!')
+  await expect.poll(() => ann.locator('time').allInnerTexts()).toEqual(await bob.locator('time').allInnerTexts())
+  expect((await texts()).filter((text) => text.split('new').length !== 2)).toEqual([])
+  await screenshot(ann, { path: `${screenshotFolder('existing-app')}/ann.png` })
+
+  await submit(bob, 'x'.repeat(41))
+  await expect.poll(() => bob.locator('output').innerText()).toBe('The title is too long.')
+  await shows(bob, 'old new!')
+
+  await stop(tidewire)
+  await submit(bob, 'alone')
+  await shows(bob, 'old new! alone')
+  await startTidewire()
+  await shows(ann, 'old new! alone')
+
+  postgres.sql("DELETE FROM members WHERE user_id = 'bob'")
+  await shows(bob, '')
+  await shows(eve, '')
+  expect([...ann.problems, ...bob.problems, ...eve.problems]).toEqual([])
+})
+
+it.each(['check', 'doctor'])('the configuration passes %s --strict', (command) => {
+  const { status, stdout, stderr } = spawnSync('tidewire', [command, '--strict'], { cwd: folder, env })
+  expect(status, `${stdout}${stderr}`).toBe(0)
+})
