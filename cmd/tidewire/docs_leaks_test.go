@@ -14,7 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-var plainLeaks = []string{accesslint.CodeOpen, accesslint.CodeWrongTable, accesslint.CodeUngrouped}
+var plainLeaks = []string{accesslint.CodeOpen, accesslint.CodeWrongTable, accesslint.CodeUnjoined, accesslint.CodeUnfiltered, accesslint.CodeUngrouped}
 
 // wantNoPlainLeak examines a configuration by itself, and over its tables if ddl is not empty.
 func wantNoPlainLeak(t *testing.T, name, config, ddl string) {

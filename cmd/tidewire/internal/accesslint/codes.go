@@ -10,6 +10,8 @@ import (
 const (
 	CodeOpen         = "TABLE_WITHOUT_RULE"
 	CodeWrongTable   = "RULE_WRONG_TABLE"
+	CodeUnjoined     = "RULE_WITHOUT_JOIN"
+	CodeUnfiltered   = "SUBQUERY_UNFILTERED"
 	CodeUngrouped    = "RULE_WITHOUT_PARENTHESES"
 	CodeEscalation   = "ACCESS_ESCALATION"
 	CodeReference    = "REFERENCE_UNCHECKED"

@@ -83,6 +83,9 @@ func (o *openings) findings() (all []finding.Finding) {
 		case "mutation":
 			fix = "add a require that reads $actor, or set unfiltered: true if all users may write these rows"
 		}
+		if open.subject.kind == "entity" && o.skippedBy(entityNamed(o.cfg, open.subject.name)).Name != "" {
+			continue // Unfiltered names the cause.
+		}
 		if open.hasRule {
 			all = append(all, open.subject.warn(CodeIgnoresActor,
 				fmt.Sprintf("its rule ignores the actor, so every signed-in user reaches the same rows of %s%s", open.table, through),

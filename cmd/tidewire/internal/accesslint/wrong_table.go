@@ -19,16 +19,17 @@ type Schema struct {
 	ForeignKeys func(row.Name) []sqlinfo.ForeignKey
 }
 
-// WrongTables finds each IN VISIBLE and IN WRITABLE whose column has a foreign key to something
-// else than the entity's key. As for includes, it is enough that foreign keys lead from both to a
+// WrongTables finds each IN that compares the keys of different tables, and each EXISTS that lacks
+// its join. As for includes, it is enough that foreign keys lead from both sides of an IN to a
 // common column, as from posts.user_id and profiles.id to users.id.
 func WrongTables(cfg config.Config, schema Schema) []finding.Finding {
-	w := &keyWalk{cfg: cfg, schema: schema}
+	w := &keyWalk{cfg: cfg, schema: schema, tables: map[row.Name]*row.Table{}}
 	for _, c := range cfg.Conditions() {
 		w.place = c
 		w.calls = map[string]bool{}
 		var root keyScope
 		if t := schema.Table(c.Table); t != nil {
+			w.tables[t.Identity()] = t
 			root.tables = []aliased{{alias: t.Table, table: t}}
 		}
 		tree, _ := syntax.ParseCondition(c.SQL) // The compiler reports an error.
@@ -43,6 +44,8 @@ type tableColumn struct {
 	name  string
 }
 
+func (c tableColumn) String() string { return c.table.Table + "." + c.name }
+
 // aliased is a table in a condition. Its depth counts the subqueries around it.
 type aliased struct {
 	alias string
@@ -55,6 +58,8 @@ type keyScope struct {
 	tables []aliased // the innermost last
 	depth  int
 	args   map[string]tableColumn // of the named rule that has been entered
+	// negated means that an odd number of NOTs encloses the condition.
+	negated bool
 }
 
 func (s keyScope) resolve(o syntax.Operand) tableColumn {
@@ -78,6 +83,7 @@ func (s keyScope) resolve(o syntax.Operand) tableColumn {
 type keyWalk struct {
 	cfg    config.Config
 	schema Schema
+	tables map[row.Name]*row.Table // those that the conditions have named
 	place  config.Condition
 	calls  map[string]bool // the rules that it has entered from that place, with their arguments
 	found  []finding.Finding
@@ -87,20 +93,37 @@ func (w *keyWalk) walk(root any, in keyScope) {
 	syntax.Inspect(root, func(node any) bool {
 		switch n := node.(type) {
 		case *syntax.Selection:
-			w.subquery(n, in)
+			w.subquery(n, syntax.Test{}, in)
 			return false
+		case syntax.Logical:
+			if n.Op == "not" {
+				w.walk(n.Args[0], in.negatedIf(true))
+				return false
+			}
 		case syntax.Test:
 			if called := calledRule(w.cfg.Rules, n); called >= 0 {
 				w.call(w.cfg.Rules[called], n.Left.Call.Args, in)
-			} else if len(n.Selects) > 0 && n.Selects[0].ByKey {
-				w.compare(in.resolve(n.Left), entityNamed(w.cfg, n.Selects[0].From[0].Name.Text))
 			}
+			for _, operand := range append([]syntax.Operand{n.Left}, n.Args...) {
+				w.walk(operand, in)
+			}
+			for _, s := range n.Selects {
+				w.subquery(s, n, in.negatedIf(n.Not))
+			}
+			return false
 		}
 		return true
 	})
 }
 
-func (w *keyWalk) subquery(s *syntax.Selection, in keyScope) {
+func (s keyScope) negatedIf(not bool) keyScope {
+	s.negated = s.negated != not
+	return s
+}
+
+// subquery examines a subquery of a test. The test of a scalar subquery is the zero value.
+func (w *keyWalk) subquery(s *syntax.Selection, of syntax.Test, in keyScope) {
+	left := in.resolve(of.Left)
 	in.depth++
 	for _, item := range s.From {
 		name := strings.TrimPrefix(item.Schema.Text+"."+item.Name.Text, ".")
@@ -111,10 +134,19 @@ func (w *keyWalk) subquery(s *syntax.Selection, in keyScope) {
 		if t == nil {
 			return
 		}
+		w.tables[t.Identity()] = t
 		in.tables = append(slices.Clone(in.tables), aliased{item.Alias.Text, t, in.depth})
 		w.walk(item.On, in)
 	}
 	w.walk(s.Where, in)
+	switch {
+	case s.ByKey:
+		w.compare(left, entityNamed(w.cfg, s.From[0].Name.Text))
+	case of.Op == "in" && s.Result != nil:
+		w.compareSelected(left, in.resolve(*s.Result))
+	case of.Op == "exists" && !in.negated: // A ban without a join lets nobody in.
+		w.requireJoin(s, in)
+	}
 }
 
 func (w *keyWalk) call(rule config.Rule, operands []syntax.Operand, in keyScope) {
@@ -122,10 +154,10 @@ func (w *keyWalk) call(rule config.Rule, operands []syntax.Operand, in keyScope)
 	for i := range min(len(operands), len(rule.Args)) {
 		args[rule.Args[i]] = in.resolve(operands[i])
 	}
-	if call := fmt.Sprint(rule.Name, args); !w.calls[call] {
+	if call := fmt.Sprintf("%s %#v %t", rule.Name, args, in.negated); !w.calls[call] {
 		w.calls[call] = true
 		tree, _ := syntax.ParseCondition(rule.Where) // The compiler reports an error.
-		w.walk(tree, keyScope{args: args})
+		w.walk(tree, keyScope{args: args, negated: in.negated})
 	}
 }
 
@@ -135,18 +167,51 @@ func (w *keyWalk) compare(column tableColumn, e config.Entity) {
 		return
 	}
 	key := tableColumn{target.Identity(), target.Columns[target.Key[0]].Name}
-	ofColumn, ofKey := w.origins(column), w.origins(key)
-	if len(ofColumn) == 1 || slices.ContainsFunc(ofColumn, func(c tableColumn) bool { return slices.Contains(ofKey, c) }) {
+	if origins := w.origins(column); len(origins) > 1 && !w.areRelated(column, key) {
+		w.warn(CodeWrongTable,
+			fmt.Sprintf("looks for %s among the keys of entity %q, but that column refers to %s, so unrelated rows can match", column, e.Name, origins[1]),
+			"after IN VISIBLE or IN WRITABLE, name the entity whose primary key the column holds")
+	}
+}
+
+// compareSelected reports an IN whose subquery selects the keys of another table than its column
+// holds. A column without a foreign key may hold anything, unless it is its table's id.
+func (w *keyWalk) compareSelected(column, selected tableColumn) {
+	refers := func(c tableColumn) bool { return len(w.origins(c)) > 1 }
+	isKnown := func(c tableColumn) bool { return refers(c) || strings.EqualFold(c.name, "id") && w.isKey(c) }
+	if column.name == "" || selected.name == "" || !isKnown(column) || !isKnown(selected) || w.areRelated(column, selected) {
 		return
 	}
-	referred := ofColumn[1]
-	f := declaration{w.place.Kind, w.place.Name}.warn(CodeWrongTable,
-		fmt.Sprintf("its %s looks for %s.%s among the keys of entity %q, but that column refers to %s.%s, so unrelated rows can match",
-			w.place.Key, column.table.Table, column.name, e.Name, referred.table.Table, referred.name),
-		"after IN VISIBLE or IN WRITABLE, name the entity whose primary key the column holds")
+	problem := fmt.Sprintf("looks for %s among the values of %s, which are the keys of another table, so unrelated rows can match", column, selected)
+	for _, c := range w.tables[selected.table].Columns {
+		if meant := (tableColumn{selected.table, c.Name}); refers(meant) && w.areRelated(column, meant) {
+			w.warn(CodeWrongTable, problem, fmt.Sprintf("select %s in the subquery", meant))
+			return
+		}
+	}
+	if refers(column) {
+		w.warn(CodeWrongTable, problem, fmt.Sprintf("select a column that holds values of %s", w.origins(column)[1]))
+	}
+}
+
+// warn reports a problem of the present condition once.
+func (w *keyWalk) warn(code, problem, fix string) {
+	f := declaration{w.place.Kind, w.place.Name}.warn(code, "its "+w.place.Key+" "+problem, fix)
 	if !slices.Contains(w.found, f) {
 		w.found = append(w.found, f)
 	}
+}
+
+// isKey reports whether a column that a condition names is the whole primary key of its table.
+func (w *keyWalk) isKey(c tableColumn) bool {
+	t := w.tables[c.table]
+	return len(t.Key) == 1 && t.Columns[t.Key[0]].Name == c.name
+}
+
+// areRelated reports whether foreign keys lead from two columns to a common one.
+func (w *keyWalk) areRelated(a, b tableColumn) bool {
+	ofB := w.origins(b)
+	return slices.ContainsFunc(w.origins(a), func(c tableColumn) bool { return slices.Contains(ofB, c) })
 }
 
 // origins returns a column, and then those to which foreign keys lead from it, the nearest first.

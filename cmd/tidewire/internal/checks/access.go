@@ -17,6 +17,7 @@ import (
 // access finds the declarations with which clients could widen their access or learn hidden data.
 func (x *examination) access(context.Context) {
 	x.found(accesslint.Open(x.cfg)...)
+	x.found(accesslint.Unfiltered(x.cfg)...)
 	x.found(accesslint.Ungrouped(x.cfg)...)
 	x.found(accesslint.Check(x.cfg)...)
 	x.found(accesslint.Unruled(x.cfg)...)
@@ -43,7 +44,7 @@ func (x *examination) openStatements(context.Context) {
 	}
 }
 
-// wrongTables compares each IN VISIBLE and IN WRITABLE with the foreign keys.
+// wrongTables compares each IN and EXISTS with the foreign keys.
 func (x *examination) wrongTables(ctx context.Context) {
 	readKeys := server.ForeignKeyReader(ctx, x.db)
 	if readKeys == nil {

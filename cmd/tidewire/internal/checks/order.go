@@ -30,7 +30,9 @@ func SortWorstFirst[T any](items []T, findingOf func(T) finding.Finding) {
 }
 
 func isPlainLeak(f finding.Finding) bool {
-	return f.Code == accesslint.CodeOpen || f.Code == accesslint.CodeWrongTable || f.Code == accesslint.CodeUngrouped
+	return slices.Contains([]string{
+		accesslint.CodeOpen, accesslint.CodeWrongTable, accesslint.CodeUnjoined, accesslint.CodeUnfiltered, accesslint.CodeUngrouped,
+	}, f.Code)
 }
 
 func isAboutPerformance(f finding.Finding) bool {

@@ -1,0 +1,71 @@
+package accesslint
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/internal/finding"
+)
+
+// Unfiltered finds the entities that admit every user through a subquery over a table whose own
+// entity depends on the actor, as with project_id IN (SELECT id FROM projects). Under row-level
+// security such a subquery would apply the rule of projects, but here it reads all rows.
+func Unfiltered(cfg config.Config) (found []finding.Finding) {
+	s := newActorSearch(cfg)
+	for _, e := range cfg.Entities {
+		if skipped := s.skippedBy(e); skipped.Name != "" {
+			found = append(found, declaration{"entity", e.Name}.warn(CodeUnfiltered,
+				fmt.Sprintf("its visible reads all rows of %s, also those that entity %q hides, and so admits every user", skipped.From, skipped.Name),
+				fmt.Sprintf("write IN VISIBLE %s, or FROM VISIBLE %[1]s in the subquery", skipped.Name)))
+		}
+	}
+	return found
+}
+
+// skippedBy returns an entity whose rule the visible of another one skips, or the zero value.
+func (s actorSearch) skippedBy(e config.Entity) config.Entity {
+	if s.inEntity(config.Entity{RowSecurity: e.RowSecurity, ImportedPolicies: e.ImportedPolicies, Policy: e.Policy}) {
+		return config.Entity{}
+	}
+	tree, _ := syntax.ParseCondition(e.Visible) // The compiler reports an error.
+	for _, subquery := range s.openSubqueries(tree, nil) {
+		for _, item := range subquery.From {
+			for _, other := range entitiesOver(s.cfg, strings.ToLower(item.Name.Text)) {
+				rule, _ := syntax.ParseCondition(other.Visible)
+				// Where an entity shows some rows to everybody, a subquery may select just those.
+				mayBePublic := subquery.Where != nil && !s.inEveryBranch(rule)
+				if !item.Visible && tableOf(other) != tableOf(e) && s.inNode(rule) && !mayBePublic {
+					return other
+				}
+			}
+		}
+	}
+	return config.Entity{}
+}
+
+// openSubqueries returns the subqueries whose rows can meet a condition for any actor. entered has
+// the named rules on the way to the condition.
+func (s actorSearch) openSubqueries(e syntax.Expr, entered []int) (found []*syntax.Selection) {
+	if s.inEveryBranch(e) {
+		return nil
+	}
+	switch e := normalize(e, false).(type) {
+	case syntax.Logical:
+		for _, arg := range e.Args {
+			found = append(found, s.openSubqueries(arg, entered)...)
+		}
+	case syntax.Test:
+		if e.Not {
+			return nil
+		}
+		if called := calledRule(s.cfg.Rules, e); called >= 0 && !slices.Contains(entered, called) {
+			tree, _ := syntax.ParseCondition(s.cfg.Rules[called].Where)
+			return s.openSubqueries(tree, append(entered, called))
+		}
+		return e.Selects
+	}
+	return found
+}
