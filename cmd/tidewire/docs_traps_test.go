@@ -12,7 +12,7 @@ import (
 // trapsSchema has the tables of the security guide. A project's key is a row id on SQLite.
 const trapsSchema = `CREATE TABLE projects (id integer PRIMARY KEY, owner_id text);
 	CREATE TABLE members (id integer PRIMARY KEY, project_id integer REFERENCES projects, user_id text);
-	CREATE TABLE tasks (id integer PRIMARY KEY, project_id integer REFERENCES projects, parent_id integer REFERENCES tasks, title text);
+	CREATE TABLE tasks (id integer PRIMARY KEY, project_id integer REFERENCES projects, parent_id integer REFERENCES tasks, author text);
 	CREATE TABLE bans (id integer PRIMARY KEY, project_id integer REFERENCES projects, user_id text);
 	CREATE TABLE staff (id integer PRIMARY KEY, org text, name text, salary integer, password_hash text, reset_token text)`
 
@@ -26,6 +26,8 @@ type trap struct {
 const (
 	ownProjects = "{name: project, from: projects, visible: owner_id = $actor.id}"
 	taskList    = "\nqueries: [{name: tasks, entity: task, where: project_id = $project, guard: authenticated}]"
+	movable     = "entities: [" + ownProjects + ", {name: task, from: tasks, visible: author = $actor.id, writable: [project_id, parent_id]}]"
+	attach      = "\nmutations: [{name: attach, entity: task, update: {parent_id: $parent}, guard: authenticated}]"
 	reusedKey   = "entities: [" + ownProjects + "]\ndurable_streams: [{pattern: 'log.{id}', guard: authenticated, row: {entity: project}}]"
 )
 
@@ -42,6 +44,7 @@ entities:
 	"SQL mutations skip the rules": {
 		{code: "MUTATION_WITHOUT_RULE", inFile: true, yaml: "entities: [" + ownProjects + `]
 mutations: [{name: remove, sql: DELETE FROM projects WHERE id = $id, guard: authenticated}]`},
+		{yaml: "entities: [" + ownProjects + "]\nmutations: [{name: remove, app: true, guard: authenticated}]\napp: {url: APP_URL, secret: app-secret-0123456789}"},
 	},
 	"A backend key skips the guards": {
 		{yaml: `entities: [{name: person, from: staff, visible: org = $actor.org}]
@@ -52,9 +55,11 @@ queries: [{name: payroll, entity: person, guard: actor.claims.role == "hr"}]`},
 queries: [{name: people, entity: person, guard: authenticated}]`},
 	},
 	"A foreign key can point at a hidden row": {
-		{code: "REFERENCE_UNCHECKED", inFile: true, yaml: `entities:
-  - {name: task, from: tasks, visible: project_id IN (SELECT project_id FROM members WHERE user_id = $actor.id), writable: [title, parent_id]}
-mutations: [{name: attach, entity: task, update: {parent_id: $parent}, guard: authenticated}]` + taskList},
+		{code: "REFERENCE_UNCHECKED", inFile: true, yaml: movable + `
+mutations: [{name: move, entity: task, update: {project_id: $project}, guard: authenticated}]`},
+		{code: "REFERENCE_UNCHECKED", inFile: true, yaml: movable + attach + `
+queries: [{name: tasks, entity: task, include: {parent: {one: task, by: parent_id}}, guard: authenticated}]`},
+		{yaml: movable + attach + taskList},
 	},
 	"Computed values reach every caller": {
 		{code: "RETURNING_UNRESTRICTED", yaml: `entities: [{name: person, from: staff, visible: org = $actor.org}]
@@ -87,7 +92,9 @@ func wantOnly(t *testing.T, command, config, code string) (failed bool) {
 	out, _, err := tw(t, nil, command, "--strict", "-c", config)
 	var codes []string
 	for _, m := range findingCode.FindAllStringSubmatch(out, -1) {
-		codes = append(codes, m[1])
+		if m[1] != "BEHAVIOR_CHANGED" { // This hint is about the test's anonymous users.
+			codes = append(codes, m[1])
+		}
 	}
 	if got := strings.Join(slices.Compact(codes), " "); got != code || code == "" && err != nil {
 		t.Errorf("%s reports %q and %v, want %q:\n%s\n%s", command, got, err, code, out, fileText(config))
@@ -102,7 +109,8 @@ func TestEachTrapOfTheSecurityGuideNamesItsFinding(t *testing.T) {
 		t.Fatalf("the guide has %d traps, want %d", len(sections), len(traps))
 	}
 	onEachEngine(t, func(t *testing.T, engine string) {
-		base := newWriteBed(t, engine, trapsSchema).config + "http_fallback: true\n"
+		base := newWriteBed(t, engine, trapsSchema).config
+		backend := documentedBackend(t)
 		for _, section := range sections {
 			heading, text, _ := strings.Cut(section, "\n")
 			text = strings.Join(strings.Fields(text), " ")
@@ -117,7 +125,7 @@ func TestEachTrapOfTheSecurityGuideNamesItsFinding(t *testing.T) {
 				if m.only != "" && m.only != engine {
 					continue
 				}
-				config := writeConfig(t, base+m.yaml)
+				config := writeConfig(t, base+strings.Replace(m.yaml, "APP_URL", backend, 1))
 				wantOnly(t, "doctor", config, m.code)
 				if !m.inFile {
 					wantOnly(t, "check", config, "")
@@ -135,7 +143,7 @@ func TestEachTrapOfTheSecurityGuideNamesItsFinding(t *testing.T) {
 // Only the foreign keys show these slips. A configuration with one still starts.
 func TestSlipsOfAMembershipRuleFailTheStrictDoctor(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, engine string) {
-		base := newWriteBed(t, engine, trapsSchema).config + "http_fallback: true\n"
+		base := newWriteBed(t, engine, trapsSchema).config
 		for rule, code := range map[string]string{
 			"project_id IN (SELECT id FROM members WHERE user_id = $actor.id)":                               "RULE_WRONG_TABLE",
 			"EXISTS (SELECT 1 FROM members WHERE user_id = $actor.id)":                                       "RULE_WITHOUT_JOIN",

@@ -17,7 +17,7 @@ type doctorCmd struct {
 	Token   string        `help:"Explain why a client token is accepted or rejected; - reads it from standard input." placeholder:"TOKEN"`
 	Nodes   int           `help:"Size of the cluster, for the check of database connections." default:"3"`
 	Strict  bool          `help:"Exit with status 1 if there are warnings."`
-	Verbose bool          `help:"Also print each declaration with its plan, and performance hints."`
+	Verbose bool          `help:"Also print each declaration with its plan, and hints about performance and changed defaults."`
 	Timeout time.Duration `help:"Time limit for all checks together." default:"30s"`
 }
 

@@ -178,15 +178,15 @@ func largeProject(t *testing.T, tables int, hooks func() testenv.Hooks) (config 
 		database = testenv.NewProxy(t, database, testenv.ProxyOptions{Watch: hooks}).URL
 	}
 	config, _ = initProject(t, append(roleFlags, "--database", database)...)
-	reread := "queries:\n  - {name: matching, entity: org, guard: *guard, where: lower(name) = $name}\n"
-	if err := os.WriteFile(config, []byte(strings.Replace(fileText(config), "queries:\n", reread, 1)), 0o600); err != nil {
+	mistaken := "queries:\n  - {name: matching, entity: org, guard: *guard, where: id IN (SELECT user_id FROM VISIBLE member)}\n"
+	if err := os.WriteFile(config, []byte(strings.Replace(fileText(config), "queries:\n", mistaken, 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return config
 }
 
 // lastFinding is in the log of a [largeProject] once the server has checked the database.
-const lastFinding = "code=QUERY_REREAD"
+const lastFinding = "code=RULE_WRONG_TABLE"
 
 // hasChecked reports whether the debug log of a [largeProject] shows the end of all checks.
 func hasChecked(log string) bool {

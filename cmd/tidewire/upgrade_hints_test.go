@@ -26,7 +26,7 @@ entities: [{name: page, from: pages, row_security: true}]`))
 func TestDoctorNamesTheFallbackUntilItIsSet(t *testing.T) {
 	t.Parallel()
 	for setting, named := range map[string]bool{"": true, "http_fallback: true\n": false, "http_fallback: false\n": false} {
-		out := mustRun(t, "doctor", "-c", file(t, "c.yaml", openYAML+setting))
+		out := mustRun(t, "doctor", "--verbose", "-c", file(t, "c.yaml", openYAML+setting))
 		if strings.Contains(out, "POST /v1/connections") != named {
 			t.Errorf("with %q, want the route named: %t\n%s", setting, named, out)
 		}

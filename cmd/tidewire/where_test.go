@@ -100,3 +100,32 @@ mutations:
   - {name: close, entity: note, update: {state: 5}, guard: public}`))
 	wantInText(t, out, "move the test of gone from the policy", "move the test of state from the policy")
 }
+
+// A total shows no rows, so it takes no column away from the other queries. It adds none either.
+func TestTotalForbidsNoWhere(t *testing.T) {
+	const ddl = `CREATE TABLE answer (id integer PRIMARY KEY, poll integer);
+		CREATE TABLE vote (id text NOT NULL PRIMARY KEY, poll integer, answer_id integer REFERENCES answer, choice text, voter text)`
+	const declarations = `
+entities: [{name: answer, from: answer, visible: poll = $actor.poll}, {name: vote, from: vote, visible: poll = $actor.poll}]
+mutations: [{name: clear, entity: vote, where: answer_id = $id, delete: true, guard: authenticated}]
+queries:
+  - {name: results, entity: vote, where: poll = $poll, group: choice, values: {n: count(*)}, guard: authenticated}
+`
+	const answer = "  - {name: answer, entity: answer, where: id = $id, include: {votes: {many: vote, by: answer_id}}, guard: authenticated}\n"
+	const choices = "  - {name: choices, entity: vote, where: poll = $poll, columns: [choice], guard: authenticated}\n"
+	const mine = "  - {name: mine, entity: vote, where: voter = $actor.id, guard: authenticated}\n"
+	onEachEngine(t, func(t *testing.T, engine string) {
+		base := newWriteBed(t, engine, ddl).config + declarations
+		for queries, want := range map[string]string{
+			answer:           "",
+			"":               `query "results" lacks that column`,
+			answer + choices: `query "choices" lacks that column`,
+			mine:             "WRITE_WIDER_THAN_QUERIES",
+		} {
+			out, _, err := tw(t, nil, "doctor", "--strict", "-c", writeConfig(t, base+queries))
+			if (err == nil) != (want == "") || !strings.Contains(out, want) {
+				t.Errorf("with %q: %v, want %q:\n%s", queries, err, want, out)
+			}
+		}
+	})
+}

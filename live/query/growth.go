@@ -169,7 +169,10 @@ func (s *costSurvey) addProof(n *Nested, root *Query) {
 		pinned := columnsWhere(n.Query.Table, func(column int) bool {
 			return n.Query.where.requires(func(test *node) bool { return isPin(test) && test.col == column })
 		})
-		s.add(rulecost.Growth{Entity: entity, Table: n.Query.Table, Cause: rulecost.WideLink, Pinned: pinned})
+		linked := columnsWhere(n.Query.Table, func(column int) bool { return linksColumn(n.Links, column) })
+		s.add(rulecost.Growth{
+			Entity: entity, Table: n.Query.Table, Cause: rulecost.WideLink, Pinned: pinned, Parent: n.parent.Table, Linked: linked,
+		})
 	}
 }
 
@@ -178,6 +181,9 @@ func (s *costSurvey) add(g rulecost.Growth) {
 	for i, known := range s.Growing {
 		if known.Entity == g.Entity && known.Table == g.Table && known.Cause == g.Cause {
 			s.Growing[i].Pinned = slices.DeleteFunc(known.Pinned, func(column int) bool { return !slices.Contains(g.Pinned, column) })
+			if known.Parent != g.Parent || !slices.Equal(known.Linked, g.Linked) {
+				s.Growing[i].Parent = nil
+			}
 			return
 		}
 	}

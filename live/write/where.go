@@ -198,9 +198,17 @@ func (a *audience) prepareWhere(ctx context.Context) context.Context {
 			return v.whereDecides && v.guard == exposure.Allowed && v.OnlyInputs(harmless)
 		})
 	}
+	isAllowed := func(v *exposure.View) bool {
+		s := &scope{keepsFilters: true}
+		a.addView(ctx, s, v, plans.AdmissionForm{})
+		// A guard that needs the input of a row cannot be asked here.
+		return len(s.open) > 0 || slices.ContainsFunc(s.conditional, func(v *view) bool {
+			return v.guard == exposure.Allowed || len(v.GuardInput) > 0
+		})
+	}
 	for _, m := range a.w.matchers() {
 		var p preparedWhere
-		p.err = m.checkExposure(ctx, a.shown, isOpen)
+		p.err = m.checkExposure(ctx, a.shown, isOpen, isAllowed)
 		if errors.Is(p.err, errExposes) {
 			p.err = a.withoutQuery(p.err)
 		}

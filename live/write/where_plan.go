@@ -136,8 +136,9 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 		admission := plans.Of(declared.compiled).Admission
 		return admission.OnlyInputs(harmless) && v.Query.Policy == nil && len(admission.GuardInput) == 0
 	}
+	isAllowed := func(*exposure.View) bool { return true }
 	for _, m := range w.matchers() {
-		if err := m.checkExposure(ctx, shown, isOpen); err != nil {
+		if err := m.checkExposure(ctx, shown, isOpen, isAllowed); err != nil {
 			return fmt.Errorf("%s: %w", m.write.title(), cmp.Or(unknown, err))
 		}
 	}
@@ -148,7 +149,8 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 type openness func(v *exposure.View, harmless plans.Harmless) bool
 
 // checkExposure fails if the count could reveal a row or a column that no query shows.
-func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, isOpen openness) error {
+// isAllowed reports whether the caller may get any rows of a view.
+func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, isOpen openness, isAllowed func(*exposure.View) bool) error {
 	c, err := m.prepare(ctx)
 	if err != nil {
 		return err
@@ -177,7 +179,12 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 		}
 		for _, entity := range entities {
 			views := exposure.Views(shown, entity, probed.Table.Name)
-			lacking := slices.IndexFunc(views, func(v *exposure.View) bool { return !v.Shows(name) })
+			isKnown := func(v *exposure.View) bool { return v.Shows(name) && isAllowed(v) }
+			// A total has no rows from which it could keep a column. It counts only against a caller
+			// who gets the column from no other view.
+			lacking := slices.IndexFunc(views, func(v *exposure.View) bool {
+				return !v.Shows(name) && (!isTotal(v) || !slices.ContainsFunc(views, isKnown))
+			})
 			if lacking >= 0 && !slices.ContainsFunc(views, func(v *exposure.View) bool { return v.Shows(name) && isOpen(v, harmless) }) {
 				return fmt.Errorf("%w, since %s lacks that column: show it there or in a query of all rows, or compare a key", reveals, views[lacking])
 			}
@@ -185,6 +192,8 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 	}
 	return nil
 }
+
+func isTotal(v *exposure.View) bool { return v.Query != nil && v.Query.Definition.Derived() }
 
 // excludesNull reports whether the condition matches no row in which a column is NULL.
 func (c *compiledWhere) excludesNull(column string) bool {

@@ -139,11 +139,11 @@ func (a *Advisor) profile(ctx context.Context, t *row.Table) (*sqlinfo.Profile, 
 }
 
 // Growth returns a finding for each rule of a query whose cost grows with the tenant. It is a
-// warning if [Advisor.Check] has found the rule's table to be large. isUnique reports whether some
-// columns identify a row.
-func (a *Advisor) Growth(q *query.Query, isUnique func(*row.Table, []int) bool) (found []finding.Finding) {
+// warning if [Advisor.Check] has found the rule's table to be large. isBounded reports whether the
+// schema shows that a table does not grow after all.
+func (a *Advisor) Growth(q *query.Query, isBounded func(rulecost.Growth) bool) (found []finding.Finding) {
 	for _, g := range rulecost.Of(q).Growing {
-		if isUnique(g.Table, g.Pinned) {
+		if isBounded(g) {
 			continue
 		}
 		f := finding.Finding{Code: CodeGrowth, Severity: finding.Hint, Subject: q.Definition.Name, Fix: g.Cause.Fix}

@@ -26,6 +26,10 @@ type Growth struct {
 	// Pinned are the columns that have few values in the kept rows. If they include a unique index,
 	// which the compiler does not know, nothing grows.
 	Pinned []int
+	// Parent is the table of the rule that leads to this one through the columns Linked, or nil. If
+	// those have a foreign key to Parent, which the compiler may not know, nothing grows.
+	Parent *row.Table
+	Linked []int
 }
 
 // String says what grows, and why.

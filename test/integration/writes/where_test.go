@@ -113,16 +113,30 @@ func TestStepWithoutMatchesRejectsUnlessItMayMiss(t *testing.T) {
 	})
 }
 
+func onlyAnn(_ context.Context, a tidewire.Access) error {
+	if a.Actor.ID != "ann" {
+		return tidewire.ErrDenied
+	}
+	return nil
+}
+
+// Ann's list has only some cards. Bob knows the cards only from their total, and so no stock.
+func TestWhereBesideATotalNeedsAQueryThatShowsItsColumn(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onSQLite, nil)
+	w.addCards(1)
+	total := query.Definition{Name: "total", Values: map[string]string{"n": "count(*)"}}
+	check(w.node.Query(tidewire.Query{Entity: "card", Guard: tidewire.Public, Definition: total}))
+	check(w.node.Query(tidewire.Query{Entity: "card", Guard: onlyAnn, Definition: query.Definition{Name: "stocks", Where: "name <> ''"}}))
+	probe := w.declare(tidewire.Write{Entity: "card", Where: "stock > $n", Update: object{"body": "x"}})
+	w.wantCount("ann", probe, object{"n": 1}, 1)
+	w.wantVerdict("bob", probe, object{"n": 1}, "WRITE_FORBIDDEN")
+}
+
 func TestWhereNeedsTheGuardOfTheQueryThatShowsItsColumn(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, onSQLite, nil)
 	w.addCards(1)
-	onlyAnn := func(_ context.Context, a tidewire.Access) error {
-		if a.Actor.ID != "ann" {
-			return tidewire.ErrDenied
-		}
-		return nil
-	}
 	check(w.node.Query(tidewire.Query{Entity: "card", Guard: tidewire.Public, Definition: query.Definition{Name: "names", Columns: []string{"name"}}}))
 	check(w.node.Query(tidewire.Query{Entity: "card", Guard: onlyAnn, Definition: query.Definition{Name: "stocks"}}))
 	probe := w.declare(tidewire.Write{Entity: "card", Where: "stock > $n", Update: object{"body": "x"}})

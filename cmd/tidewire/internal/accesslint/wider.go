@@ -110,6 +110,11 @@ func widerRows(m config.Mutation, e config.Entity, views []view) []finding.Findi
 	if m.Delete {
 		rule = e.Delete
 	}
+	// The count of a where reveals columns that a total lacks, so a total does not excuse it.
+	isTotal := func(v view) bool { return v.query.Definition().Derived() }
+	if lists := slices.DeleteFunc(slices.Clone(views), isTotal); m.Where != "" && len(lists) > 0 {
+		views = lists
+	}
 	hasRule := cmp.Or(rule, e.Write, m.Require, e.ImportedPolicies) != "" || e.RowSecurity || slices.ContainsFunc(conditionOf(m.Where), isActor)
 	if len(m.Insert) > 0 || hasRule || slices.ContainsFunc(views, func(v view) bool { return v.restriction(e, m) == "" }) {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 
@@ -53,9 +54,10 @@ type examination struct {
 	node     *tidewire.Node     // node
 	probing  Probing            // probe
 
-	failures int      // critical findings
-	advised  []string // the fixes that earlier queries needed
-	failing  []string // the mutations that are known not to work
+	failures int        // critical findings
+	advised  []string   // the fixes that earlier queries needed
+	failing  []string   // the mutations that are known not to work
+	undated  []row.Name // the tables that were reported for lacking a time of creation
 
 	// late returns the time limit once it has cut the checks of the database short. It is nil
 	// before those checks.

@@ -39,7 +39,7 @@ func isAboutPerformance(f finding.Finding) bool {
 	return slices.Contains([]string{advise.CodeIndex, advise.CodeIdentity, advise.CodeGrowth, codeReread}, f.Code)
 }
 
-// IsPerformanceHint reports whether only `tidewire doctor --verbose` prints a finding.
-func IsPerformanceHint(f finding.Finding) bool {
-	return f.Severity == finding.Hint && isAboutPerformance(f)
+// IsVerbose reports whether only `tidewire doctor --verbose` prints a finding.
+func IsVerbose(f finding.Finding) bool {
+	return f.Severity == finding.Hint && (isAboutPerformance(f) || f.Code == codeDefaultChanged)
 }

@@ -7,12 +7,14 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/advise"
 	"github.com/tidewire/tidewire/internal/db/offered"
 	"github.com/tidewire/tidewire/internal/db/rls"
+	"github.com/tidewire/tidewire/internal/db/rulecost"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 const codeReread = "QUERY_REREAD"
@@ -57,7 +59,7 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 		return
 	}
 	if q.Class == query.Rerun && !q.Definition.Derived() && q.Role == "" {
-		x.warn(codeReread, name,
+		x.hint(codeReread, name,
 			fmt.Sprintf("query %q is re-read on changes, not updated in memory: %s", name, q.Reason),
 			"if its table changes often, rewrite that part; see docs/reference/query-language.md")
 	}
@@ -67,8 +69,23 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 			fmt.Sprintf("query %q: cannot check indexes: %v", name, err),
 			"check that the database is available and its schema matches the query")
 	}
-	x.found(advisor.Growth(q, func(t *row.Table, columns []int) bool { return unique().identify(t, columns) })...)
+	isBounded := func(g rulecost.Growth) bool { return unique().identify(g.Table, g.Pinned) || x.refersToParent(ctx, g) }
+	x.found(advisor.Growth(q, isBounded)...)
 	x.advise(name, found)
+}
+
+// refersToParent reports whether the link of a table holds keys of the table that leads to it. Its
+// value then names one row and not a tenant, as with ancestors.page = pages.parent.
+func (x *examination) refersToParent(ctx context.Context, g rulecost.Growth) bool {
+	readKeys := server.ForeignKeyReader(ctx, x.db)
+	if g.Parent == nil || readKeys == nil {
+		return false
+	}
+	keys, _ := readKeys(g.Table.Identity()) // Without them, the hint stays.
+	isUnlinked := func(column string) bool { return !slices.Contains(g.Linked, g.Table.Column(column)) }
+	return slices.ContainsFunc(keys, func(fk sqlinfo.ForeignKey) bool {
+		return fk.Target == g.Parent.Identity() && !slices.ContainsFunc(fk.Columns, isUnlinked)
+	})
 }
 
 // advise reports the findings of a query whose fixes no earlier query has needed.

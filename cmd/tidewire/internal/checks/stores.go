@@ -119,7 +119,11 @@ func (x *examination) mayNot(code, key string, err error) {
 func (x *examination) openFiles(context.Context) {
 	want := x.cfg.Limits.Connections + x.cfg.HTTPConnections
 	have := x.probing.RaiseFileLimit(quiet, want)
-	if have >= want {
+	served := x.cfg
+	served.ShareFiles(have)
+	lowersSockets := x.probing.Given("limits.connections") && served.Limits.Connections < x.cfg.Limits.Connections
+	lowersHTTP := x.probing.Given("http_connections") && served.HTTPConnections < x.cfg.HTTPConnections
+	if !lowersSockets && !lowersHTTP { // A server adapts its defaults to the system.
 		x.passed("open files: enough for %d connections", have)
 		return
 	}

@@ -14,13 +14,15 @@ import (
 // These checks name what an unchanged configuration of an earlier release now does differently.
 // They are hints, because only the operator knows whether that matters.
 
+const codeDefaultChanged = "DEFAULT_CHANGED"
+
 // FallbackNotice is what operators are told while http_fallback is not set.
 const FallbackNotice = "clients can also connect by POST /v1/connections, since http_fallback is not set"
 
 // changedDefaults names the defaults that the configuration has not decided about.
 func (x *examination) changedDefaults(context.Context) {
 	if !x.probing.Given("http_fallback") {
-		x.hint("DEFAULT_CHANGED", "http_fallback", FallbackNotice,
+		x.hint(codeDefaultChanged, "http_fallback", FallbackNotice,
 			"if a proxy guards /v1/socket, guard that route too and set http_fallback: true, or set it to false")
 	}
 }
@@ -69,7 +71,7 @@ func (x *examination) changedBehavior(context.Context) {
 // defaultConnections is changedDefaults for PostgreSQL.
 func (x *examination) defaultConnections(context.Context) {
 	if x.cfg.WritesDatabase() && !x.probing.Given("postgres.connections") {
-		x.hint("DEFAULT_CHANGED", "postgres.connections",
+		x.hint(codeDefaultChanged, "postgres.connections",
 			fmt.Sprintf("reads and writes share %d connections, since postgres.connections is not set", x.cfg.Postgres.Connections),
 			"set it, and raise it if writes queue")
 	}

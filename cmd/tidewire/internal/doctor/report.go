@@ -87,7 +87,7 @@ func (r *report) finish() {
 	counts := map[finding.Severity]int{}
 	omitted := 0
 	for _, c := range r.causes {
-		if !r.verbose && checks.IsPerformanceHint(c.Finding) {
+		if !r.verbose && checks.IsVerbose(c.Finding) {
 			omitted++
 			continue
 		}
@@ -128,7 +128,7 @@ func summary(counts map[finding.Severity]int, omitted int) string {
 		text += ", " + counted(n, "unfinished check")
 	}
 	if omitted > 0 {
-		text += ". --verbose adds the plans and " + counted(omitted, "performance hint")
+		text += ". --verbose adds the plans and " + counted(omitted, "more hint")
 	}
 	return text + "."
 }
