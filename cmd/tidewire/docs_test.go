@@ -151,21 +151,24 @@ func TestBackendsOfTheDocumentationAreTheExamples(t *testing.T) {
 }
 
 // documented is a table for the queries of the documentation.
-const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY, board_id INTEGER, org TEXT, owner TEXT, labels TEXT, title TEXT,
+const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY AUTOINCREMENT, board_id INTEGER, org TEXT, owner TEXT, labels TEXT, title TEXT,
 	position INTEGER, archived BOOLEAN, internal_note TEXT, lane TEXT, locked BOOLEAN);
 	CREATE TABLE posts (id INTEGER PRIMARY KEY, likes INTEGER, created INTEGER, score INTEGER, title TEXT, author TEXT, published BOOLEAN);
 	CREATE VIRTUAL TABLE posts_fts USING fts5(title);
-	CREATE TABLE chats (id INTEGER PRIMARY KEY); CREATE TABLE messages (id INTEGER PRIMARY KEY, chat_id INTEGER REFERENCES chats);
-	CREATE TABLE projects (id INTEGER PRIMARY KEY, owner_id TEXT, name TEXT); CREATE TABLE members (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, user_id TEXT, last_read INTEGER, role TEXT);
-	CREATE TABLE pages (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, edited_at DATETIME);
+	CREATE TABLE chats (id INTEGER PRIMARY KEY AUTOINCREMENT); CREATE TABLE messages (id INTEGER PRIMARY KEY, chat_id INTEGER REFERENCES chats);
+	CREATE TABLE projects (id INTEGER PRIMARY KEY AUTOINCREMENT, owner_id TEXT, name TEXT); CREATE TABLE members (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, user_id TEXT, last_read INTEGER, role TEXT);
+	CREATE TABLE pages (id INTEGER PRIMARY KEY AUTOINCREMENT, project_id INTEGER REFERENCES projects, edited_at DATETIME);
 	CREATE TABLE page_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, data BLOB);
 	CREATE TABLE part_updates (id INTEGER PRIMARY KEY, page_id INTEGER REFERENCES pages, part TEXT NOT NULL, data BLOB);
+	CREATE INDEX of_page ON page_updates (page_id); CREATE INDEX of_part ON part_updates (page_id, part);
+	CREATE TRIGGER page_updates_cascade AFTER DELETE ON pages BEGIN DELETE FROM page_updates WHERE page_id = old.id; END;
+	CREATE TRIGGER part_updates_cascade AFTER DELETE ON pages BEGIN DELETE FROM part_updates WHERE page_id = old.id; END;
 	CREATE TABLE tasks (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, parent_id INTEGER REFERENCES tasks, assignee_id TEXT, title TEXT, points INTEGER);
 	CREATE TABLE users (id TEXT PRIMARY KEY, name TEXT); CREATE TABLE comments (id INTEGER PRIMARY KEY, task_id INTEGER REFERENCES tasks, author_id TEXT);
 	CREATE TABLE labels (id INTEGER PRIMARY KEY, name TEXT, org TEXT); CREATE TABLE task_labels (task_id INTEGER REFERENCES tasks, label_id INTEGER, PRIMARY KEY (task_id, label_id));
 	CREATE TABLE issues (id INTEGER PRIMARY KEY, org TEXT, project_id INTEGER, state TEXT, priority INTEGER, assignee_id TEXT, due DATE, title TEXT, created DATETIME);
 	CREATE TABLE issue_labels (issue_id INTEGER REFERENCES issues, label_id INTEGER REFERENCES labels, PRIMARY KEY (issue_id, label_id));
-	CREATE TABLE todos (id INTEGER PRIMARY KEY, user_id TEXT, title TEXT, done BOOLEAN);
+	CREATE TABLE todos (id INTEGER PRIMARY KEY AUTOINCREMENT, user_id TEXT, title TEXT, done BOOLEAN);
 	CREATE TABLE chat_members (chat INTEGER, user_id TEXT, PRIMARY KEY (chat, user_id));
 	CREATE TABLE chat_messages (id TEXT PRIMARY KEY, chat INTEGER, position INTEGER, author TEXT, body TEXT, created_at TEXT);
 	CREATE TABLE likes (post INTEGER, member TEXT, PRIMARY KEY (post, member));
@@ -235,7 +238,10 @@ func TestConfigurationsOfTheDocumentationAreRight(t *testing.T) {
 	orPanic(psql(withRoles, `CREATE ROLE authenticated; CREATE TABLE projects (id int PRIMARY KEY);
 		CREATE TABLE tasks (id int PRIMARY KEY, title text, done boolean, project_id int);
 		CREATE VIEW project_overview AS SELECT id FROM projects;
-		CREATE FUNCTION feed_of(project int) RETURNS SETOF tasks LANGUAGE sql AS 'SELECT * FROM tasks WHERE project_id = project'`))
+		CREATE FUNCTION feed_of(project int) RETURNS SETOF tasks LANGUAGE sql AS 'SELECT * FROM tasks WHERE project_id = project';
+		ALTER TABLE projects ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON projects USING (id > 0);
+		ALTER TABLE tasks ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON tasks USING (project_id IN (SELECT id FROM projects));
+		ALTER VIEW project_overview SET (security_invoker); GRANT ALL ON projects, tasks, project_overview TO authenticated`))
 	for _, example := range in(t, "yaml") {
 		for _, yaml := range example.whole("sqlite:" + path) {
 			if strings.Contains(yaml, "row_security: true") {
@@ -252,11 +258,11 @@ func TestConfigurationsOfTheDocumentationAreRight(t *testing.T) {
 				server := testenv.JetStream(t, "--user", "user", "--pass", "password")
 				yaml = strings.ReplaceAll(yaml, broker, "nats://user:password@"+server.Addr)
 			}
-			out, _, err := tw(t, e, "doctor", "-c", writeConfig(t, yaml))
-			if err != nil {
-				t.Errorf("%s: %v\n%s\n%s", example, err, yaml, out)
+			delete(e, "TIDEWIRE_CLUSTER_ADDRESS")
+			if strings.Contains(yaml, "cluster:") { // The default depends on the machine. Nothing connects to it.
+				e["TIDEWIRE_CLUSTER_ADDRESS"] = "http://node.test:8080"
 			}
-			wantNotInText(t, example.String()+"\n"+out, plainLeaks...)
+			wantStrictPass(t, e, example.String(), writeConfig(t, yaml), "doctor")
 		}
 	}
 }
@@ -446,7 +452,7 @@ func TestTheTutorialIsValid(t *testing.T) {
 		return out
 	}
 	run("check", "--strict")
-	run("doctor")
+	run("doctor", "--strict")
 	testenv.Written(t, "testdata/tutorial.gen.ts.txt", []byte(run("types", "--local")), *update)
 }
 

@@ -44,7 +44,7 @@ entities:
 	"SQL mutations skip the rules": {
 		{code: "MUTATION_WITHOUT_RULE", inFile: true, yaml: "entities: [" + ownProjects + `]
 mutations: [{name: remove, sql: DELETE FROM projects WHERE id = $id, guard: authenticated}]`},
-		{yaml: "entities: [" + ownProjects + "]\nmutations: [{name: remove, app: true, guard: authenticated}]\napp: {url: APP_URL, secret: app-secret-0123456789}"},
+		{yaml: "entities: [" + ownProjects + "]\nmutations: [{name: remove, call: /remove, guard: authenticated}]\napp: {url: APP_URL, secret: app-secret-0123456789}"},
 	},
 	"A backend key skips the guards": {
 		{yaml: `entities: [{name: person, from: staff, visible: org = $actor.org}]
