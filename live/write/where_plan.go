@@ -180,8 +180,8 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 		for _, entity := range entities {
 			views := exposure.Views(shown, entity, probed.Table.Name)
 			isKnown := func(v *exposure.View) bool { return v.Shows(name) && isAllowed(v) }
-			// A total has no rows from which it could keep a column. It counts only against a caller
-			// who gets the column from no other view.
+			// A total has no rows from which it could keep a column. It counts only against a
+			// caller who gets the column from no other view.
 			lacking := slices.IndexFunc(views, func(v *exposure.View) bool {
 				return !v.Shows(name) && (!isTotal(v) || !slices.ContainsFunc(views, isKnown))
 			})
