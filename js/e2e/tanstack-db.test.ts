@@ -444,6 +444,28 @@ describe.each(['SQLite', 'PostgreSQL'])('an on-demand collection on %s', (engine
     expect(subscriptions()).toBe(3)
   })
 
+  it('keeps no revoked row in a join that gains a key with too many rows', async () => {
+    const [{ collection, views }, other] = [await open('ann'), await open('ann', few(), true)]
+    await app.sql('UPDATE tasks SET due = CASE WHEN id < 4 THEN 2 ELSE 9 END')
+    const query = (q: db.InitialQueryBuilder) =>
+      q
+        .from({ task: collection })
+        .leftJoin({ next: other.collection }, ({ task, next }) => db.eq(task.pos, next.due))
+        .where(({ task }) => db.inArray(task.id, [2, 4]))
+        .select(({ task, next }) => ({ id: task.id, next: next.id }))
+    const view = db.createLiveQueryCollection({ query, gcTime: 300_000 })
+    for (const list of [views, other.views]) list.push(view)
+    const pairs = () => view.toArray.map(({ id, next }) => `${id} ${next}`).sort()
+    await view.preload()
+    expect(pairs()).toEqual(['2 0', '2 2', '4 undefined'])
+    await app.sql('UPDATE tasks SET pos = 9 WHERE id = 4')
+    await eventually(() => String(view.utils.lastSubsetError)).toContain('page.max (8)')
+    await app.sql("UPDATE tasks SET owner = 'bob' WHERE id IN (0, 4)")
+    await eventually(pairs).toEqual(['2 undefined'])
+    await app.sql('UPDATE tasks SET due = NULL WHERE due = 9')
+    await eventually(pairs).toEqual(['2 2'])
+  })
+
   it('splits a list of keys whose rows outgrow one window', async () => {
     const { where, expected } = await open('ann', few())
     const view = where(({ due }) => db.inArray(due, [0, 1, 2, 3, 4, 5, 6, 7, 8]))
