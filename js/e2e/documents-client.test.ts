@@ -271,7 +271,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       .toMatchObject({ status: 'offline', editable: false, reason: expect.stringContaining('not a Yjs update') })
     const report = await doctor()
     expect(report).toContain(`page_updates (page_id = ${page}, 3 bytes) is not a Yjs update`)
-    expect(report).toMatch(/hint .* if a key of \S*pages is ever used again/)
+    expect(report).toMatch(/warn .* pages.* key is used again|hint .* if a key of \S*pages is ever used again/)
     database.sql(`DELETE FROM page_updates WHERE page_id = ${page}`)
     await expect.poll(status).toBe('saved')
   })

@@ -10,6 +10,11 @@ export async function askAction(text: string) {
   if (text === 'leave') redirect('/elsewhere')
   return text ? { text } : { error: 'EMPTY' }
 }
+
+export async function formAction(form: FormData) {
+  if (form.get('text') === 'throw') throw new Error('no mail')
+  return askAction(String(form.get('text')))
+}
 `
 
 // The page makes a write and a second one behind it, and stores their outcomes.
@@ -47,6 +52,27 @@ export default function Page() {
 }
 `
 
+// The page passes a form to an action with `once`, and stores the outcome.
+const oncePage = `'use client'
+import { createClient, defineMutation } from 'tidewire'
+import { local } from 'tidewire/local'
+import { useMutation } from 'tidewire/react'
+import { formAction } from '../ask/actions'
+
+const withLocal = globalThis.location?.search === '?true'
+createClient({ url: process.env.NEXT_PUBLIC_TIDEWIRE_URL ?? '', local: withLocal ? local() : undefined })
+const ask = defineMutation('ask', { send: (form: FormData) => formAction(form), once: true, redirect: 'success' })
+
+export default function Page() {
+  const write = useMutation(ask)
+  async function submit(form: FormData) {
+    const outcome = await write(form).accepted.catch((error) => ({ hasDigest: !!error.digest }))
+    sessionStorage.setItem('report', JSON.stringify([outcome]))
+  }
+  return <form action={submit} ref={(form) => form?.setAttribute('id', 'hydrated')}><input name="text" /></form>
+}
+`
+
 let browser: Browser
 let starter: Starter
 
@@ -54,6 +80,7 @@ beforeAll(async () => {
   starter = await Starter.start('next', pack(), {
     'app/ask/actions.ts': actions,
     'app/ask/page.tsx': page,
+    'app/once/page.tsx': oncePage,
     'app/elsewhere/page.tsx': 'export default function Page() { return <h1>Elsewhere</h1> }',
   })
   browser = await launch()
@@ -80,6 +107,26 @@ describe.each([false, true])('a Next.js server action in send (local: %s)', (loc
       failed: local && outcome ? [{ text }] : [],
     })
     await expect.poll(() => new URL(tab.url()).pathname).toBe(text ? '/elsewhere' : '/ask')
+    await tab.close()
+  })
+})
+
+describe.each([false, true])('a Next.js server action with once (local: %s)', (local) => {
+  it.each([
+    { name: 'gets a form, and returns its result', text: 'hi', outcome: { text: 'hi' } },
+    { name: 'throws to the caller', text: 'throw', outcome: { hasDigest: true } },
+    { name: 'redirects', text: 'leave', outcome: null },
+  ])('$name, in one request', async ({ text, outcome }) => {
+    const tab = await browser.newPage()
+    let requests = 0
+    tab.on('request', (request) => {
+      if (request.headers()['next-action']) requests++
+    })
+    await tab.goto(`${starter.url}/once?${local}`)
+    await tab.locator('#hydrated input').fill(text)
+    await tab.keyboard.press('Enter')
+    await expect.poll(() => tab.evaluate(() => sessionStorage.getItem('report'))).toBe(JSON.stringify([outcome]))
+    expect(requests).toBe(1)
     await tab.close()
   })
 })
