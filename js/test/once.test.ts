@@ -250,6 +250,13 @@ describe('the optimistic update', () => {
     expect(seen).toEqual(['ab', '5tb'])
   })
 
+  it('leaves a column alone whose value is undefined, as an ORM does', async () => {
+    const { client, last } = await open()
+    const patch = endpoint<object>('patch', { local: (tx, data) => tx.update('task', 1, data) })
+    client.mutate(patch({ title: undefined, pos: 7 }))
+    expect(last()).toMatchObject({ title: 'b', pos: 7 })
+  })
+
   it('ends when the user signs out, and the caller still gets the outcome', async () => {
     const { client, seen, world, use } = await open()
     const add = adding()

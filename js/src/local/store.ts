@@ -311,7 +311,8 @@ export class Store implements Records {
       update(of, id, change) {
         const row = tx.get(of, id)
         if (!row) return
-        const next = (typeof change === 'function' ? change(row as never) : change) as Columns
+        const given = (typeof change === 'function' ? change(row as never) : change) as Columns
+        const next = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
         put(of, id, { ...row, ...next }, Object.keys(next), Object.fromEntries(Object.keys(next).map((column) => [column, row[column]])))
       },
       delete: (of, id) => put(of, id, null),

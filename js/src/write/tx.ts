@@ -18,7 +18,7 @@ export interface Tx {
   get<Row = Columns>(of: string, id: RecordId): Row | undefined
   /** A new record. The columns of its primary key are set from `id`. */
   insert(of: string, id: RecordId, row: Columns): void
-  /** Changes columns of a record. Does nothing if no list has it. */
+  /** Changes the columns that are not undefined. Does nothing if no list has the record. */
   update<Row = Columns>(of: string, id: RecordId, change: Partial<Row> | ((row: Row) => Partial<Row>)): void
   delete(of: string, id: RecordId): void
 }
