@@ -120,6 +120,7 @@ describe.each([false, true])('with local: %s', (withLocal) => {
     [() => Response.json({ id: 7 }), { id: 7 }],
     [() => new Response(null, { status: 204 }), undefined],
     [() => Response.json({ message: 'too long' }, { status: 400 }), 'MUTATION_REFUSED'],
+    [() => new Response('', { status: 401 }), 'MUTATION_REFUSED'],
     [() => new Response('', { status: 503 }), 'APP_UNAVAILABLE'],
   ])('a Response gives its body, or an error (%#)', async (respond, outcome) => {
     const send = vi.fn(async () => respond())
@@ -303,6 +304,18 @@ describe('a new row', () => {
       await settled
       expect([seen, last().id, warn.mock.calls]).toEqual([['ab', 'abn'], 57, []])
     }
+  })
+
+  it('has the values of the database once it is named, and never its own again', async () => {
+    const { client, commit, arrive, last } = await open()
+    const add = adding()
+    client.mutate(add({ title: 'n' }))
+    commit(57, 'n')
+    commit(57, 'renamed by another user')
+    await arrive()
+    add.calls[0]?.resolve({ id: 57 })
+    await settle()
+    expect(last()).toMatchObject({ id: 57, title: 'renamed by another user' })
   })
 
   it('is not named by an id if the update creates two rows', async () => {

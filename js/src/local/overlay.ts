@@ -180,7 +180,10 @@ export class Overlay {
     const ahead = (answer.now ?? Number.NaN) - Date.now()
     if (Math.abs(ahead - store._ahead) > 100) store._ahead = ahead
     const { options } = this.#definitions._resolve(write)
-    this.#name(this.#recordsOf(write, answer))
+    const created = this.#recordsOf(write, answer)
+    this.#name(created)
+    // The response of an existing endpoint may come long after its row, which others can change.
+    if (update._options) update._named = created
 
     const { records = [] } = answer
     const { _touched: predicted, _run: run } = update

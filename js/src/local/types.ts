@@ -142,7 +142,7 @@ export interface Update extends Prediction {
   _misses?: number
   /** Of an applied write: the lookup that its rows may wait for, because of a later insert. */
   _endsAfter?: number
-  /** The records that have got their keys from `_found`. */
+  /** The records that have got their keys from `_found`, or from the response of `once`. */
   _named?: readonly RecordRef[] | undefined
   /**
    * Of a write that another page has sent: the lookup before which its new records are not shown,

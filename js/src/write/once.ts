@@ -19,7 +19,7 @@ export async function callOnce({ mutate }: Client, options: AnyOptions, input: u
     throw error
   }
   if (!isResponse(result)) return result
-  const { done, no, later } = await readEndpoint(result)
+  const { done, no, later } = await readEndpoint(result, [])
   if (!done) throw no ?? later
   return done.result
 }

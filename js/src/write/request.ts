@@ -169,8 +169,8 @@ export async function post(connection: Connection, url: string | URL, request: R
   }).catch((error) => ({ later: new TidewireError('CONNECTION_FAILED', { cause: String(error), retryAfterMs }) }))
 }
 
-/** Classifies the response of an application's endpoint. */
-export async function readEndpoint(response: Response): Promise<Attempt> {
+/** Classifies the response of an application's endpoint. The 4xx in `retried` reject no write. */
+export async function readEndpoint(response: Response, retried = [401, 408, 429]): Promise<Attempt> {
   const { ok, status, redirected } = response
   const text = response.bodyUsed ? '' : await response.text()
   let json: object | undefined
@@ -185,7 +185,7 @@ export async function readEndpoint(response: Response): Promise<Attempt> {
   }
   if (ok) return { done: { result: json } }
   const problem: Problem = { ...json, status }
-  if (status >= 500 || [401, 408, 429].includes(status) || problem.code === 'MUTATION_UNKNOWN') {
+  if (status >= 500 || retried.includes(status) || problem.code === 'MUTATION_UNKNOWN') {
     return { later: errorOf({ code: 'APP_UNAVAILABLE', ...problem }), fault: !isOutage(status) }
   }
   return { no: errorOf(problem) }
