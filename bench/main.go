@@ -49,6 +49,12 @@
 //
 //	wiki      opening -clients screens and each of -parts, under each form of -rules
 //	wikizero  the same without documents, searches and dashboards, beside Zero with -zero
+//
+// These have the database 2 ms away, and check the clients' rows too.
+//
+//	wikirestart  a mutation's first callers, and a restart under -clients users of a wiki of -pages
+//	backfill     an update of -rows old messages beside -clients users of the chat
+//	datatable    -clients users open a filtered page and its total, in a table of -rows
 package main
 
 import (
@@ -79,7 +85,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,policy", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,wikirestart,backfill,datatable,policy", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -88,6 +94,7 @@ var (
 	baseline     = flag.String("baseline", "", "a second binary that the application scenarios measure")
 	databaseKind = flag.String("database", "postgres", "postgres or sqlite, for the scenarios mix, kinds, viewers and open")
 	clientCount  = flag.Int("clients", 0, "clients of an application scenario; zero means its default")
+	rowCount     = flag.Int("rows", 0, "rows that backfill updates, or that the table of datatable has; zero means the default")
 	writeRate    = flag.Float64("rate", 20, "writes a second in mix, kinds, totals and search; if given, also in chat and chatzero")
 	seconds      = flag.Int("seconds", 0, "length of each measurement of an application scenario; zero means its default")
 	kindNames    = flag.String("kinds", "edit,issue,label,delete", "writes of the scenario kinds; also comment, reassign, close, member and rename")
@@ -154,6 +161,9 @@ func run(ctx context.Context) error {
 		{"kept", chatWithKeptResults},
 		{"wiki", wiki},
 		{"wikizero", wikiBesideZero},
+		{"wikirestart", wikiRestart},
+		{"backfill", backfill},
+		{"datatable", dataTable},
 		{"policy", evaluatedPolicy},
 	} {
 		if slices.Contains(strings.Split(*only, ","), s.name) {

@@ -172,8 +172,13 @@ func declaredUpdates(ctx context.Context, addr string, l updateLoad) (int, error
 }
 
 func declaredUpdate(ctx context.Context, client *http.Client, addr, token string, issue int) error {
-	body := fmt.Sprintf(`{"input":{"id":%d,"points":%d}}`, issue, rand.IntN(1e9))
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/v1/mutations/estimate", strings.NewReader(body))
+	return mutate(ctx, client, addr, token, "estimate", fmt.Sprintf(`{"id":%d,"points":%d}`, issue, rand.IntN(1e9)))
+}
+
+// mutate calls a mutation with an input in JSON.
+func mutate(ctx context.Context, client *http.Client, addr, token, name, input string) error {
+	body := strings.NewReader(`{"input":` + input + `}`)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/v1/mutations/"+name, body)
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,12 @@ func (*lab) Fatal(args ...any)            { log.Fatal(args...) }
 func (*lab) Fatalf(f string, args ...any) { log.Fatalf(f, args...) }
 func (l *lab) Cleanup(f func())           { l.cleanups = append(l.cleanups, f) }
 
+func (l *lab) cleanUp() {
+	for _, f := range l.cleanups {
+		f()
+	}
+}
+
 // database is a private PostgreSQL, without fsync, and a connection to it.
 type database struct {
 	*lab
@@ -50,9 +56,7 @@ func startPostgres(ctx context.Context) (*database, error) {
 
 func (d *database) stop() {
 	_ = d.sql.Close(context.Background())
-	for _, f := range d.cleanups {
-		f()
-	}
+	d.cleanUp()
 }
 
 func (d *database) exec(ctx context.Context, sql string, args ...any) error {

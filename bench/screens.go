@@ -90,10 +90,13 @@ type screens struct {
 	app     application
 	all     []*screen // by user
 	readers sync.WaitGroup
+	atOnce  int // how many screens may wait for their first results; zero means openingAtOnce
 
 	deliveries load.Histogram // from a post to each view that shows it
 	openings   load.Histogram // from a subscription to its whole result
+	waits      load.Histogram // from a screen's first subscription until it has all results
 
+	received  atomic.Int64 // bytes, without those of documents
 	opening   atomic.Int64 // views that wait for their result
 	awaited   atomic.Int64 // deliveries that have not arrived
 	lastFrame atomic.Int64 // when any screen last received one, in Unix microseconds
@@ -112,6 +115,7 @@ type screen struct {
 	views      []view
 	viewCount  int                  // how many it has had
 	asked      map[string]time.Time // when each view that waits for its result was opened, by id
+	waitsSince time.Time            // when asked last ceased to be empty
 	deliveries []delivery           // that have not arrived
 }
 
@@ -124,8 +128,12 @@ type delivery struct {
 
 // open connects users with the given queries, and waits for all results.
 func (s *screens) open(ctx context.Context, clients int, queries []string, inputOf func(user int, query string) int) error {
+	atOnce := s.atOnce
+	if atOnce == 0 {
+		atOnce = openingAtOnce
+	}
 	for user := range clients {
-		err := s.until(ctx, "room for another screen", func() bool { return s.opening.Load() < int64(openingAtOnce*len(queries)) })
+		err := s.until(ctx, "room for another screen", func() bool { return s.opening.Load() < int64(atOnce*len(queries)) })
 		if err != nil {
 			return err
 		}
@@ -133,18 +141,29 @@ func (s *screens) open(ctx context.Context, clients int, queries []string, input
 		for _, query := range queries {
 			c.views = append(c.views, c.newViewLocked(query, inputOf(user, query)))
 		}
-		url, subprotocols, say := c.protocol.connect(s.server.addr, c.views)
-		c.conn, _, err = (&websocket.Dialer{Subprotocols: subprotocols}).DialContext(ctx, url, nil)
-		if err != nil {
+		if err := c.connect(ctx, user); err != nil {
 			return err
 		}
 		s.all = append(s.all, c)
-		s.readers.Go(func() { s.fail(fmt.Errorf("user %d: %w", user, c.read())) })
-		if err := c.sendAll(say); err != nil {
-			return err
-		}
 	}
 	return s.awaitAll(ctx)
+}
+
+// connect dials the server, and subscribes to the screen's views.
+func (c *screen) connect(ctx context.Context, user int) error {
+	s := c.set
+	url, subprotocols, say := c.protocol.connect(s.server.addr, c.views)
+	conn, _, err := (&websocket.Dialer{Subprotocols: subprotocols}).DialContext(ctx, url, nil)
+	if err != nil {
+		return err
+	}
+	c.conn = conn
+	s.readers.Go(func() { s.fail(fmt.Errorf("user %d: %w", user, c.read())) })
+	if err := c.sendAll(say); err != nil {
+		_ = conn.Close() // This ends the reader.
+		return err
+	}
+	return nil
 }
 
 // openEach lets the first users open one view each, and waits for all results.
@@ -247,9 +266,18 @@ func (c *screen) abandon(abandoned func(delivery) bool) {
 func (c *screen) newViewLocked(query string, input int) view {
 	c.viewCount++
 	v := view{id: strconv.Itoa(c.viewCount), query: query, input: input}
-	c.asked[v.id] = time.Now()
-	c.set.opening.Add(1)
+	c.markAskedLocked(v.id)
 	return v
+}
+
+// markAskedLocked notes that a view waits for its result.
+func (c *screen) markAskedLocked(id string) {
+	now := time.Now()
+	if len(c.asked) == 0 {
+		c.waitsSince = now
+	}
+	c.asked[id] = now
+	c.set.opening.Add(1)
 }
 
 func (c *screen) isOpening() bool {
@@ -301,6 +329,9 @@ func (c *screen) markOpenedLocked(id string, now time.Time) {
 	if asked, ok := c.asked[id]; ok {
 		delete(c.asked, id)
 		c.set.openings.Add(now.Sub(asked))
+		if len(c.asked) == 0 {
+			c.set.waits.Add(now.Sub(c.waitsSince))
+		}
 		c.set.opening.Add(-1)
 	}
 }
@@ -340,6 +371,7 @@ func (c *screen) read() error {
 
 func (c *screen) receive(frame []byte, now time.Time) (update, error) {
 	c.set.lastFrame.Store(now.UnixMicro())
+	c.set.received.Add(int64(len(frame)))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	u, err := c.protocol.receive(frame)

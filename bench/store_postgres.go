@@ -47,6 +47,17 @@ func (p *postgresStore) reset(ctx context.Context) (string, error) {
 	return p.url, err
 }
 
+// session returns a further connection to the current copy, which the caller closes. Its statements
+// are left out of all figures, but its CPU time is not.
+func (p *postgresStore) session(ctx context.Context) (*postgresStore, error) {
+	conn, err := pgx.Connect(ctx, p.url)
+	if err != nil {
+		return nil, err
+	}
+	s := &postgresStore{&tracker{database: &database{&lab{}, p.url, conn}}}
+	return s, s.exec(ctx, "SET pg_stat_statements.track = none")
+}
+
 // commit takes one round trip: a batch is an implicit transaction.
 func (p *postgresStore) commit(ctx context.Context, statements ...statement) error {
 	var batch pgx.Batch

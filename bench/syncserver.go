@@ -16,6 +16,8 @@ type syncServer struct {
 	pid      int
 	profiler string // the address of net/http/pprof, if the server has it
 	stop     func()
+	// terminate sends SIGTERM and waits for the end. Only Tidewire has it.
+	terminate func() error
 }
 
 // protocol is what a client must know about a server.

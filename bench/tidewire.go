@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
@@ -122,6 +123,7 @@ func startTidewire(ctx context.Context, b binary, databaseURL, config string) (*
 	}
 	s.pid = cmd.Process.Pid
 	s.stop = (&server{cmd: cmd}).stop
+	s.terminate = func() error { return errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()) }
 	return s, s.await(ctx, "/readyz")
 }
 

@@ -33,8 +33,24 @@ func (t *tidewireScreen) connect(addr string, views []view) (url string, subprot
 }
 
 func (t *tidewireScreen) subscribe(v view) string {
-	t.requests[v.id] = fmt.Sprintf(`{"type":"subscribe","sid":%q,"query":%q,"input":%s,"shape":true,"parts":true,"edits":true,"together":true}`, v.id, v.query, t.app.input(v))
+	t.requests[v.id] = fmt.Sprintf(`{"type":"subscribe","sid":%q,"query":%q,"input":%s,"shape":true,"parts":true,"edits":true,"together":true%s}`,
+		v.id, v.query, t.app.input(v), t.resumption(v))
 	return t.requests[v.id]
+}
+
+// resumption returns the members with which a view that has a result asks to continue it.
+func (t *tidewireScreen) resumption(v view) string {
+	if len(t.frames[v.id]) == 0 {
+		return ""
+	}
+	var last struct {
+		Version    int
+		Epoch, Sum string
+	}
+	for _, frame := range t.frames[v.id] {
+		_ = json.Unmarshal(frame, &last) // The comparison with the database reports a malformed frame.
+	}
+	return fmt.Sprintf(`,"orderSum":true,"since":{"offset":%d,"epoch":%q,"sum":%q}`, last.Version, last.Epoch, last.Sum)
 }
 
 func (t *tidewireScreen) change(ended, opened []view) (say []string) {
@@ -64,7 +80,12 @@ func (t *tidewireScreen) receive(frame []byte) (update, error) {
 		t.frames[id] = append(t.frames[id], frame)
 		return update{text: frame, view: id}, nil
 	case "subscribed":
-		t.viewOf[firstString(frame, "qid")] = firstString(frame, "sid")
+		id := firstString(frame, "sid")
+		t.viewOf[firstString(frame, "qid")] = id
+		if bytes.Contains(frame, []byte(`"recovered":true`)) {
+			t.frames[id] = append(t.frames[id], frame)
+			return update{opened: []string{id}}, nil
+		}
 	case "refused", "unsubscribed":
 		return t.ended(frame)
 	}
@@ -136,6 +157,7 @@ func (r *editedResult) apply(text []byte) error {
 	var frame struct {
 		Type    string
 		Version int
+		Offset  int
 		Key     []string
 		Rows    []json.RawMessage
 		Ops     []editOp
@@ -144,6 +166,9 @@ func (r *editedResult) apply(text []byte) error {
 		return err
 	}
 	switch {
+	case frame.Type == "subscribed": // The server continues the result under its own versions.
+		r.version = frame.Offset
+		return nil
 	case frame.Type == "snapshot":
 		*r = editedResult{key: frame.Key}
 		for i, row := range frame.Rows {

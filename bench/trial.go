@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // trial is one server on a fresh copy of the database.
@@ -15,7 +17,12 @@ type trial struct {
 	name   string
 	db     store
 	server *syncServer
+	// start starts another server like it, on the same database.
+	start func() (*syncServer, error)
 }
+
+// distance is the time that data takes in each direction between a server and a distant database.
+const distance = time.Millisecond
 
 // setup says what a scenario needs of each trial.
 type setup struct {
@@ -23,6 +30,8 @@ type setup struct {
 	prepare      []statement // run before the server starts
 	zeroQuery    zeroQuery   // if not nil, Zero takes part when -zero is given
 	zeroSettings []string    // environment variables, for a scenario that Zero's defaults do not suit
+	distant      bool        // whether the server reaches the database through a proxy that delays
+	advised      bool        // whether the statements that the binary's doctor advises run first
 }
 
 // eachTrial calls run with each server in turn.
@@ -37,18 +46,31 @@ func eachTrial(ctx context.Context, db store, s setup, run func(*trial) error) e
 				return err
 			}
 		}
-		server, err := start(url)
+		if s.distant {
+			network := &lab{}
+			defer network.cleanUp()
+			url = testenv.NewProxy(network, url, testenv.ProxyOptions{Delay: distance}).URL
+		}
+		t := &trial{name: name, db: db, start: func() (*syncServer, error) { return start(url) }}
+		t.server, err = t.start()
 		if err != nil {
 			return fmt.Errorf("start %s: %w", name, err)
 		}
-		defer server.stop()
-		if err := run(&trial{name, db, server}); err != nil {
+		defer func() { t.server.stop() }()
+		if err := run(t); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		return nil
 	}
 	for _, b := range binaries() {
-		err := try(b.name, func(url string) (*syncServer, error) { return startTidewire(ctx, b, url, s.config) })
+		err := try(b.name, func(url string) (*syncServer, error) {
+			if s.advised {
+				if err := followDoctor(ctx, b, db, url, s.config); err != nil {
+					return nil, err
+				}
+			}
+			return startTidewire(ctx, b, url, s.config)
+		})
 		if err != nil {
 			return err
 		}
@@ -57,6 +79,19 @@ func eachTrial(ctx context.Context, db store, s setup, run func(*trial) error) e
 		return nil
 	}
 	return try("zero", func(url string) (*syncServer, error) { return startZero(ctx, url, s.zeroQuery, s.zeroSettings) })
+}
+
+// restart ends the server as a deployment does, and starts another.
+func (t *trial) restart() error {
+	if err := t.server.terminate(); err != nil {
+		return err
+	}
+	next, err := t.start()
+	if err != nil {
+		return err
+	}
+	t.server = next
+	return nil
 }
 
 // sample is what some operations took.

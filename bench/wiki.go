@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	pageCount = flag.Int("pages", 2000, "pages of each organization in the scenarios wiki and wikizero")
+	pageCount = flag.Int("pages", 2000, "pages of each organization of the wiki; if not given, wikirestart has 20,000")
 	ruleForms = flag.String("rules", "flat,recipe,policies", "forms of the wiki's access rules")
 	partNames = flag.String("parts", "idle,page,open,mix,search,dashboard",
 		"measurements of the wiki, in order; also comment, rename and share")
@@ -102,13 +102,17 @@ func (r wikiRun) validate() error {
 	return nil
 }
 
+func wikiSchemaFor(pages, clients int) string {
+	return strings.NewReplacer("{pages}", strconv.Itoa(pages), "{people}", strconv.Itoa(max(clients, leastPeople))).Replace(wikiSchema)
+}
+
 // run measures each server in turn.
 func (r wikiRun) run(ctx context.Context) error {
 	if err := r.validate(); err != nil {
 		return err
 	}
 	clients := cmp.Or(*clientCount, leastPeople)
-	schema := strings.NewReplacer("{pages}", strconv.Itoa(*pageCount), "{people}", strconv.Itoa(max(clients, leastPeople))).Replace(wikiSchema)
+	schema := wikiSchemaFor(*pageCount, clients)
 	if r.form == "policies" {
 		schema += wikiPolicies
 	}

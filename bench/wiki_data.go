@@ -197,9 +197,9 @@ func (w *wikiData) rows(ctx context.Context, db store, user int, v view) ([]reco
 	}
 	visible := maps.Clone(w.tables)
 	visible["pages"] = nil
-	for page, row := range w.tables["pages"] {
+	for _, page := range w.candidates(user, v) {
 		if w.tree.sees(user, page) {
-			visible["pages"] = append(visible["pages"], row)
+			visible["pages"] = append(visible["pages"], w.tables["pages"][page])
 		}
 	}
 	if v.query == "breadcrumbs" {
@@ -208,6 +208,34 @@ func (w *wikiData) rows(ctx context.Context, db store, user int, v view) ([]reco
 		}
 	}
 	return visible.wikiRows(v, user), nil
+}
+
+// candidates returns pages that include all that a view shows, so that a comparison need not go
+// through the whole tree for each view.
+func (w *wikiData) candidates(user int, v view) (pages []int) {
+	switch v.query {
+	case "page", "breadcrumbs":
+		for page := v.input; page != noParent; page = w.tree[page].parent {
+			pages = append(pages, page)
+		}
+	case "children":
+		return w.tree[v.input].children
+	case "roots":
+		for page := range rootPages {
+			pages = append(pages, page)
+		}
+	case "newest":
+		for page := len(w.tree) - 1; page >= 0 && len(pages) < wikiLimit; page-- {
+			if w.tree.sees(user, page) {
+				pages = append(pages, page)
+			}
+		}
+	case "favourites", "notifications":
+		for _, row := range w.tables.where(v.query, "user_id", strconv.Itoa(user)) {
+			pages = append(pages, numberOf(row["page"]))
+		}
+	}
+	return pages
 }
 
 func countByStatus(tasks []record) (rows []record) {

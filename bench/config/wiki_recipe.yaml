@@ -28,6 +28,7 @@ entities:
       OR id IN (SELECT page FROM shares WHERE user_id = $actor.id)
       OR id IN (SELECT page FROM team_shares t WHERE inTeam(t.org_id, t.team)))
     update: hasRole(org_id, 'owner') OR edits(id)
+    writable: [title]
   - {name: removable, from: pages, visible: "hasRole(org_id, 'owner') OR edits(parent)"}
   - {name: ancestry, from: ancestors, visible: page IN VISIBLE page OR page IN VISIBLE removable}
   - {name: comment, from: comments, visible: page IN VISIBLE page}
