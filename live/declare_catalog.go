@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -55,10 +56,12 @@ func (d *declarations) catalog(ctx context.Context) query.Catalog {
 	defer d.mu.Unlock()
 	c := d.names
 	plans.Of(&c).Schema = &d.schema
-	c.Table = func(name row.Name) (*row.Table, error) { return d.db.Table(ctx, name) }
+	c.Table = func(name row.Name) (*row.Table, error) { return dbschema.In(ctx, d.db).Table(ctx, name) }
 	if db, ok := feed.As[sqlinfo.Analyzer](d.db); ok {
 		c.Analyze = func(sql string) (*sqlinfo.Select, error) { return db.AnalyzeSelect(ctx, sql) }
-		c.ForeignKeys = func(name row.Name) ([]sqlinfo.ForeignKey, error) { return foreignKeys(ctx, d.db, name) }
+		c.ForeignKeys = func(name row.Name) ([]sqlinfo.ForeignKey, error) {
+			return dbschema.In(ctx, d.db).ForeignKeys(ctx, name)
+		}
 	}
 	return c
 }
@@ -92,24 +95,22 @@ func (r *resolved) equal(o *resolved) bool {
 // resolve describes the inner tables of templates over one table. A template gets a new catalog
 // only if a description has changed. The error is temporary: others show when it is compiled.
 func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ...*template) (unavailable error) {
-	tables, errs := map[row.Name]*row.Table{}, map[row.Name]error{}
-	keys := map[row.Name][]sqlinfo.ForeignKey{}
+	described := dbschema.In(ctx, d.db)
 	for _, tp := range templates {
 		r, failures := &resolved{Catalog: d.catalog(ctx), def: tp.def, tables: map[row.Name]*row.Table{}}, map[row.Name]error{}
 		r.intervals = d.intervalsOf(tp)
 		plans.Of(&r.Catalog).Served = tp.served
 		r.Table = func(name row.Name) (*row.Table, error) {
-			if _, asked := tables[name]; !asked {
-				tables[name], errs[name] = d.db.Table(ctx, name)
+			if _, asked := r.tables[name]; !asked {
+				r.tables[name], failures[name] = described.Table(ctx, name)
 			}
-			if err := errs[name]; err != nil && !errors.Is(err, feed.ErrNoTable) && !errors.Is(err, feed.ErrTableUnfit) {
+			if err := failures[name]; err != nil && !errors.Is(err, feed.ErrNoTable) && !errors.Is(err, feed.ErrTableUnfit) {
 				unavailable = err
 			}
-			r.tables[name], failures[name] = tables[name], errs[name]
-			return tables[name], errs[name]
+			return r.tables[name], failures[name]
 		}
 		r.foreignKeys = map[row.Name][]sqlinfo.ForeignKey{}
-		stopKeys := r.recordForeignKeys(keys, &unavailable)
+		stopKeys := r.recordForeignKeys(&unavailable)
 		stopIndexes := r.recordIndexes(ctx, d.db, &unavailable)
 		stop := r.recordAnalyses(&unavailable)
 		if err := d.secure(ctx, tp, def, r); err != nil {
@@ -172,13 +173,14 @@ func (d *declarations) isCurrent(ctx context.Context, tp *template, def *row.Tab
 	if p == nil || p.hasStatements() || p.q.Table != def {
 		return false
 	}
+	described := dbschema.In(ctx, d.db)
 	for name, was := range p.catalog.tables {
-		if now, err := d.db.Table(ctx, name); err != nil || now != was {
+		if now, err := described.Table(ctx, name); err != nil || now != was {
 			return false
 		}
 	}
 	for name, was := range p.catalog.foreignKeys {
-		if now, err := foreignKeys(ctx, d.db, name); err != nil || !reflect.DeepEqual(now, was) {
+		if now, err := described.ForeignKeys(ctx, name); err != nil || !reflect.DeepEqual(now, was) {
 			return false
 		}
 	}

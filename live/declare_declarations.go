@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/internal/schemaversion"
 	"github.com/tidewire/tidewire/live/internal/secure"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -17,7 +17,7 @@ import (
 // them against the database's catalog and policies, and knows no entry. Its methods may be used
 // concurrently.
 type declarations struct {
-	schema schemaversion.Cache
+	schema dbschema.Cache
 
 	// Set by newDeclarations, then read-only.
 	db         feed.Database

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
@@ -39,7 +40,7 @@ const derivedSchema = "(query)"
 // describe describes a table, or returns the placeholder of a derived query.
 func (d *declarations) describe(ctx context.Context, name row.Name) (*row.Table, error) {
 	if name.Schema != derivedSchema {
-		return d.db.Table(ctx, name)
+		return dbschema.In(ctx, d.db).Table(ctx, name)
 	}
 	t, _ := d.placeholders.LoadOrStore(name, &row.Table{Name: name, Engine: d.db.Engine()})
 	return t.(*row.Table), nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/route"
 	"github.com/tidewire/tidewire/live/query"
@@ -84,7 +85,7 @@ func (e *Engine) prefetch(ctx context.Context, tables []*table) (context.Context
 	}
 	limited, cancel := context.WithCancel(ctx)
 	timeout := time.AfterFunc(e.opts.ReadTimeout, cancel)
-	if described := feed.Prefetch(limited, e.opts.Database, names); timeout.Stop() {
+	if described := dbschema.Prefetch(limited, e.opts.Database, names); timeout.Stop() {
 		return described, cancel
 	}
 	return ctx, cancel

@@ -1,12 +1,9 @@
 package live
 
 import (
-	"context"
-	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -14,22 +11,8 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// foreignKeys returns the foreign keys that a table declares. The feed need not cover the table.
-// With a context of [feed.Prefetch], those of all its tables are read once.
-func foreignKeys(ctx context.Context, db feed.Database, table row.Name) ([]sqlinfo.ForeignKey, error) {
-	owner, _ := feed.As[feed.Prefetcher](db)
-	keys, err := sqlinfo.OfTable(ctx, owner, "foreign keys", table, func(tables []row.Name) (map[row.Name][]sqlinfo.ForeignKey, error) {
-		return sqldialect.Of(db.Engine()).ForeignKeys(ctx, sqldialect.Latest{DB: db}, tables)
-	})
-	if err != nil {
-		return nil, fmt.Errorf("foreign keys of %s: %w", table, err)
-	}
-	return keys, nil
-}
-
 // recordForeignKeys makes the catalog keep the database's answers. After stop it gives only those.
-// shared has the answers for earlier templates of the same pass.
-func (r *resolved) recordForeignKeys(shared map[row.Name][]sqlinfo.ForeignKey, unavailable *error) (stop func()) {
+func (r *resolved) recordForeignKeys(unavailable *error) (stop func()) {
 	ask := r.ForeignKeys
 	if ask == nil {
 		return func() {}
@@ -42,16 +25,13 @@ func (r *resolved) recordForeignKeys(shared map[row.Name][]sqlinfo.ForeignKey, u
 		if stopped {
 			return nil, feed.ErrAltered
 		}
-		if _, asked := shared[table]; !asked {
-			keys, err := ask(table)
-			if err != nil {
-				*unavailable = err
-				return nil, err
-			}
-			shared[table] = keys
+		keys, err := ask(table)
+		if err != nil {
+			*unavailable = err
+			return nil, err
 		}
-		r.foreignKeys[table] = shared[table]
-		return shared[table], nil
+		r.foreignKeys[table] = keys
+		return keys, nil
 	}
 	return func() { stopped = true }
 }

@@ -32,7 +32,7 @@ func (r *resolved) recordIndexes(ctx context.Context, db feed.Database, unavaila
 	}
 	return func() {
 		asks = false
-		ctx = nil // The catalog outlives the pass, whose context has all its descriptions.
+		ctx = nil // The catalog outlives the context, which has a whole description.
 	}
 }
 

@@ -3,7 +3,9 @@ package live
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/rowcheck"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
@@ -44,10 +46,11 @@ func (c *rowChecks) Basis(ctx context.Context, entity string) (rowcheck.Basis, e
 // membershipsOf returns the granting tables that name a row. Where the rule does not show by which
 // columns, as in a function or a named set, their foreign keys do.
 func (c *rowChecks) membershipsOf(ctx context.Context, table *row.Table, granting []plans.GrantingTable) (all []rowcheck.Membership, _ error) {
+	described := c.declared.schema.Describe(ctx, c.opts.Database, time.Now())
 	for _, g := range granting {
 		if g.Key == nil {
 			var err error
-			g.Key, err = c.referenceTo(ctx, table, g.Table)
+			g.Key, err = referenceTo(ctx, described, table, g.Table)
 			if err != nil {
 				return nil, err
 			}
@@ -67,11 +70,11 @@ func (c *rowChecks) membershipsOf(ctx context.Context, table *row.Table, grantin
 }
 
 // referenceTo returns the columns of another table that refer to the key of a target, or nil.
-func (c *rowChecks) referenceTo(ctx context.Context, target, from *row.Table) ([]int, error) {
+func referenceTo(ctx context.Context, described *dbschema.Description, target, from *row.Table) ([]int, error) {
 	if from.Identity() == target.Identity() {
 		return nil, nil
 	}
-	keys, err := foreignKeys(ctx, c.opts.Database, from.Identity())
+	keys, err := described.ForeignKeys(ctx, from.Identity())
 	for _, key := range keys {
 		var columns []int
 		for _, k := range target.Key {

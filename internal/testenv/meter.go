@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"bytes"
 	"encoding/binary"
 	"sync/atomic"
 	"testing"
@@ -37,6 +38,8 @@ type Meter struct {
 	// Statements counts those that were completed or rejected.
 	Statements atomic.Int64
 	RoundTrips atomic.Int64
+	// Tables and ForeignKeys count those that the catalog has described to Tidewire.
+	Tables, ForeignKeys atomic.Int64
 }
 
 // NewMeter starts a meter for the URL of a database.
@@ -48,8 +51,12 @@ func NewMeter(t testing.TB, database string) *Meter {
 	return m
 }
 
-func (m *Meter) count(kind byte, _ []byte) {
+func (m *Meter) count(kind byte, body []byte) {
+	const dataRow = 'D'
 	switch kind {
+	case dataRow:
+		m.Tables.Add(int64(bytes.Count(body, []byte(`"viaRoot"`))))
+		m.ForeignKeys.Add(int64(bytes.Count(body, []byte(`"Enforced"`))))
 	case CommandComplete, ErrorResponse:
 		m.Statements.Add(1)
 	case ReadyForQuery:

@@ -82,7 +82,7 @@ func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) 
 		return schema, nil
 	}
 	t := &tracer{
-		w: w, db: db, shown: shown, schema: schema,
+		w: w, db: db, described: w.presentSchema(ctx), shown: shown, schema: schema,
 		relations: map[string]lineage.Relation{}, triggers: map[row.Name][]row.Row{}, results: map[string][]string{},
 		searches: map[string]keySearch{},
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
@@ -96,7 +97,7 @@ func (a *audience) prepare(ctx context.Context) error {
 			continue
 		}
 		var err error
-		if s.table, err = a.w.db.Table(ctx, part.table); err != nil {
+		if s.table, err = a.w.presentSchema(ctx).Table(ctx, part.table); err != nil {
 			return catalogError(ctx, err)
 		}
 	}
@@ -108,7 +109,7 @@ func (a *audience) prepare(ctx context.Context) error {
 func (a *audience) scopeOf(ctx context.Context, name scopeName) *scope {
 	views := exposure.Views(a.shown, name.entity, name.table)
 	slices.SortStableFunc(views, func(x, y *exposure.View) int { return cmp.Compare(costOf(x), costOf(y)) })
-	ctx = withPrefetch(ctx, views)
+	ctx = dbschema.Together(ctx)
 	s := &scope{}
 	form := plans.AdmissionForm{IgnoresFilters: name.compares, ForList: a.w.hasList() || a.w.def.SQL != nil}
 	for _, v := range views {
@@ -253,10 +254,10 @@ func (w *Write) deciderOf(v *exposure.View, form plans.AdmissionForm) *decider {
 }
 
 func (w *Write) newDecider(v *exposure.View, form plans.AdmissionForm) *decider {
-	return &decider{db: w.db, catalog: w.catalog, define: func(ctx context.Context) (question, error) {
+	return &decider{db: w.db, catalog: w.catalog, define: func(ctx context.Context, described *dbschema.Description) (question, error) {
 		own := v.Query.Definition
 		entity, _ := v.Query.Entity(own.Entity)
-		table, err := w.db.Table(ctx, row.ParseName(w.db.Engine(), cmp.Or(entity.From, own.From)))
+		table, err := described.Table(ctx, row.ParseName(w.db.Engine(), cmp.Or(entity.From, own.From)))
 		if err != nil {
 			return question{}, err
 		}

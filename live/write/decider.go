@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
@@ -18,6 +19,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/timing"
+	"github.com/tidewire/tidewire/internal/turn"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -50,8 +52,10 @@ type question struct {
 type decider struct {
 	db      feed.Database
 	catalog func(context.Context) query.Catalog
-	define  func(context.Context) (question, error)
-	last    atomic.Pointer[declaredQuestion]
+	define  func(context.Context, *dbschema.Description) (question, error)
+
+	compiling turn.Turn // of last
+	last      atomic.Pointer[declaredQuestion]
 }
 
 // declaredQuestion is a question as it compiles without row-level security.
@@ -65,9 +69,7 @@ type declaredQuestion struct {
 	limited  []plans.Read     // see [declaredQuestion.noteLimits]
 	accesses []sqlinfo.Access // those of an admitted query to which the grants of the role apply
 
-	tables      sync.Map // row.Name to *row.Table
-	foreignKeys sync.Map // row.Name to []sqlinfo.ForeignKey
-	decisions   sync.Map // secure.View to *decision
+	decisions sync.Map // secure.View to *decision
 }
 
 // decision is a question as it is asked for some actors.
@@ -86,26 +88,46 @@ type decision struct {
 // declared returns the question for the present declarations. The error wraps
 // [query.ErrDefinition] if it does not fit them.
 func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalog, error) {
-	catalog, source := d.declarations(prefetchedEarlier(ctx))
-	version := plans.Of(&catalog).Schema.Version(ctx, d.db, timing.Checks.Duration())
-	last := d.last.Load()
-	if last != nil && last.version == version && last.source.Same(source) {
-		return last, last.describing(ctx, d.db, catalog), nil
+	catalog, source := d.declarations(ctx)
+	cache := plans.Of(&catalog).Schema
+	version := cache.Version(ctx, d.db, timing.Checks.Duration())
+	described := cache.Describe(ctx, d.db, dbschema.Since(ctx))
+	catalog = withDescription(ctx, catalog, described)
+	dq := d.last.Load()
+	if !dq.isFor(version, source) {
+		err := d.compiling.Do(ctx, func() (err error) {
+			dq = d.last.Load()
+			if !dq.isFor(version, source) {
+				dq = &declaredQuestion{version: version, source: source}
+				err = d.declare(ctx, dq, described, catalog)
+			}
+			return err
+		})
+		if err != nil {
+			return nil, catalog, err
+		}
 	}
-	ctx = prefetched(ctx, d.db)
-	catalog, source = d.declarations(ctx)
-	asked, err := d.define(ctx)
-	if err != nil {
-		return nil, catalog, err
+	plans.Of(&catalog).Sparse = dq.sparse
+	return dq, catalog, nil
+}
+
+// isFor reports whether a question, which may be nil, was compiled for a schema and declarations.
+func (dq *declaredQuestion) isFor(version string, source secure.Source) bool {
+	return dq != nil && dq.version == version && dq.source.Same(source)
+}
+
+// declare defines and compiles a question, and makes it the last one.
+func (d *decider) declare(ctx context.Context, dq *declaredQuestion, described *dbschema.Description, catalog query.Catalog) (err error) {
+	if dq.question, err = d.define(ctx, described); err != nil {
+		return err
 	}
-	plans.Of(&asked.def).Generated = asked.table.Name != plans.NoTable // A require stands alone.
-	next := &declaredQuestion{question: asked, version: version, source: source}
-	catalog = next.describing(ctx, d.db, catalog)
-	if err := next.compile(catalog); err != nil {
-		return nil, catalog, err
+	plans.Of(&dq.def).Generated = dq.table.Name != plans.NoTable // A require stands alone.
+	plans.Of(&catalog).Sparse = dq.sparse
+	if err := dq.compile(catalog); err != nil {
+		return err
 	}
-	d.last.Store(next)
-	return next, catalog, nil
+	d.last.Store(dq)
+	return nil
 }
 
 // declarations returns the catalog without row-level security. It reads with the given context.
@@ -118,23 +140,6 @@ func (d *decider) declarations(ctx context.Context) (catalog query.Catalog, _ se
 		catalog = source.Declared(catalog)
 	}
 	return catalog, source
-}
-
-// describing returns a catalog that describes each table once.
-func (dq *declaredQuestion) describing(ctx context.Context, db feed.Database, c query.Catalog) query.Catalog {
-	plans.Of(&c).Sparse = dq.sparse
-	c.Table = func(name row.Name) (*row.Table, error) {
-		if t, found := dq.tables.Load(name); found {
-			return t.(*row.Table), nil
-		}
-		t, err := db.Table(ctx, name)
-		if err != nil {
-			return nil, catalogError(ctx, err)
-		}
-		dq.tables.Store(name, t)
-		return t, nil
-	}
-	return keepingForeignKeys(ctx, c, &dq.foreignKeys)
 }
 
 // compile compiles the question without policies, and notes the plans that it needs.

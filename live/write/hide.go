@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
@@ -144,7 +145,7 @@ func (w *Write) hiddenByPolicy(ctx context.Context) (all []string) {
 		if p == nil || !part.entity.RowSecurity || part.def.Update == nil || !slices.ContainsFunc(p.sets, func(s set) bool { return s.param == "" }) {
 			continue
 		}
-		policies := decider{db: w.db, catalog: w.catalog, define: func(context.Context) (question, error) {
+		policies := decider{db: w.db, catalog: w.catalog, define: func(context.Context, *dbschema.Description) (question, error) {
 			return question{def: query.Definition{Name: w.name, Entity: part.entity.Name, Columns: []string{}, Every: time.Hour}, table: p.table}, nil
 		}}
 		d, err := policies.decisionFor(ctx, query.Attributes(anyUser, nil))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -107,18 +108,20 @@ func noEntity(name string) error {
 }
 
 func (p *Permissions) deciderOf(asked permission) *decider {
-	define := func(ctx context.Context) (question, error) { return p.define(ctx, asked) }
+	define := func(ctx context.Context, described *dbschema.Description) (question, error) {
+		return p.define(ctx, described, asked)
+	}
 	d, _ := p.deciders.LoadOrStore(asked, &decider{db: p.db, catalog: p.catalog, define: define})
 	return d.(*decider)
 }
 
 // define returns the query that finds a record by its key if the entity's rules allow an operation.
-func (p *Permissions) define(ctx context.Context, asked permission) (question, error) {
+func (p *Permissions) define(ctx context.Context, described *dbschema.Description, asked permission) (question, error) {
 	entity, known := p.entity(asked.entity)
 	if !known {
 		return question{}, noEntity(asked.entity)
 	}
-	table, err := p.db.Table(ctx, row.ParseName(p.db.Engine(), entity.From))
+	table, err := described.Table(ctx, row.ParseName(p.db.Engine(), entity.From))
 	if err != nil {
 		return question{}, catalogError(ctx, err)
 	}

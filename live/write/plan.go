@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -76,7 +77,7 @@ type set struct {
 	subtracts bool // the amount is that of a decrement
 }
 
-func (w *Write) compile(ctx context.Context, t *row.Table, policies *rlsplan.Set) (*plan, error) {
+func (w *Write) compile(ctx context.Context, described *dbschema.Description, t *row.Table, policies *rlsplan.Set) (*plan, error) {
 	refuse := func(format string, args ...any) (*plan, error) {
 		return nil, misdeclared(format, args...)
 	}
@@ -142,7 +143,7 @@ func (w *Write) compile(ctx context.Context, t *row.Table, policies *rlsplan.Set
 		p.params = append(p.params, p.keys...)
 	}
 	p.fingerprint = p.schemaQuery()
-	if err := w.compileRules(ctx, p); err != nil {
+	if err := w.compileRules(ctx, described, p); err != nil {
 		return nil, err
 	}
 	if err := w.compileMayHide(p); err != nil {

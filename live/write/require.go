@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/rejection"
@@ -38,7 +39,7 @@ func NewRequirement(name, condition string, db feed.Database, catalog func(conte
 	if err := (query.Rule{Name: "require", Where: condition}).Check(); err != nil {
 		return nil, r.named(err)
 	}
-	r.decider = decider{db: db, catalog: catalog, define: func(context.Context) (question, error) {
+	r.decider = decider{db: db, catalog: catalog, define: func(context.Context, *dbschema.Description) (question, error) {
 		// Any interval makes $now the clock.
 		def := query.Definition{Name: name, Where: condition, Every: time.Hour, Input: r.typedParams()}
 		return question{def: def, table: oneNumber(db.Engine()), capacities: inputs.RulesOf(r).Capacities()}, nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -26,6 +27,7 @@ type signer interface {
 type tracer struct {
 	w         *Write
 	db        signer
+	described *dbschema.Description
 	shown     *exposure.Columns
 	schema    *returningSchema
 	parsed    []*lineage.Statement // for each statement of the write
@@ -57,7 +59,7 @@ func (t *tracer) columnsOf(ctx context.Context, sql string) []sqltx.Column {
 
 func (t *tracer) describeTable(ctx context.Context, name row.Name) (err error) {
 	if t.schema.tables[name] == nil {
-		t.schema.tables[name], err = t.w.db.Table(ctx, name)
+		t.schema.tables[name], err = t.described.Table(ctx, name)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/mutation"
 )
@@ -26,13 +27,13 @@ func (p *plan) noteEntity(name string) {
 
 // compileAllowedRoles compiles a write once more for each allowed role, because its rules may read
 // entities whose policies differ by role. A failure concerns only the actors with that role.
-func (w *Write) compileAllowedRoles(ctx context.Context, p *plan) {
+func (w *Write) compileAllowedRoles(ctx context.Context, described *dbschema.Description, p *plan) {
 	if !p.policies.Governs(p.secured) {
 		return
 	}
 	p.allowed = map[string]rolePlan{}
 	for role, policies := range p.policies.Allowed {
-		own, err := w.compile(ctx, p.table, policies)
+		own, err := w.compile(ctx, described, p.table, policies)
 		if err == nil {
 			own.schema = p.schema
 		}

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -71,11 +71,12 @@ func (w *Write) resultRule() (key, condition string) {
 func (p *plan) ruleQueries() []*query.Query { return slices.Compact([]*query.Query{p.ours, p.result}) }
 
 // compileRules compiles the queries that find a record by its key under the entity's conditions.
-func (w *Write) compileRules(ctx context.Context, p *plan) error {
+func (w *Write) compileRules(ctx context.Context, described *dbschema.Description, p *plan) error {
 	var catalog query.Catalog
 	if w.catalog != nil {
 		catalog = w.catalog(ctx)
 	}
+	catalog = withDescription(ctx, catalog, described)
 	source, ok := secure.Of(catalog)
 	if !ok || p.policies == nil {
 		return w.compileRulesWith(ctx, p, catalog)
@@ -93,16 +94,6 @@ func (w *Write) compileRules(ctx context.Context, p *plan) error {
 }
 
 func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Catalog) (err error) {
-	tables := map[row.Name]*row.Table{p.table.Name: p.table}
-	catalog.Table = func(name row.Name) (_ *row.Table, err error) {
-		if tables[name] == nil {
-			if tables[name], err = w.db.Table(ctx, name); err != nil {
-				return nil, catalogError(ctx, err)
-			}
-		}
-		return tables[name], nil
-	}
-	catalog = keepingForeignKeys(ctx, catalog, new(sync.Map))
 	if analyze := catalog.Analyze; analyze != nil {
 		catalog.Analyze = func(sql string) (*sqlinfo.Select, error) {
 			info, err := analyze(sql)

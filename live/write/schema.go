@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
@@ -14,13 +16,39 @@ import (
 	"github.com/tidewire/tidewire/mutation"
 )
 
-// schemaVersion returns a text that changes at most maxAge after any migration.
-func (w *Write) schemaVersion(ctx context.Context, maxAge *timing.Deadline) string {
+// schemaCache returns that of the engine, or nil if the catalog is no engine's.
+func (w *Write) schemaCache(ctx context.Context) *dbschema.Cache {
 	var catalog query.Catalog
 	if w.catalog != nil {
 		catalog = w.catalog(ctx)
 	}
-	return plans.Of(&catalog).Schema.Version(ctx, w.db, maxAge.Duration())
+	return plans.Of(&catalog).Schema
+}
+
+// schemaVersion returns a text that changes at most maxAge after any migration.
+func (w *Write) schemaVersion(ctx context.Context, maxAge *timing.Deadline) string {
+	return w.schemaCache(ctx).Version(ctx, w.db, maxAge.Duration())
+}
+
+// presentSchema returns a description that has all earlier migrations.
+func (w *Write) presentSchema(ctx context.Context) *dbschema.Description {
+	return w.schemaCache(ctx).Describe(ctx, w.db, dbschema.Since(ctx))
+}
+
+// withDescription returns a catalog that answers from a description. A failed read is an outage, so
+// that clients retry their write.
+func withDescription(ctx context.Context, c query.Catalog, described *dbschema.Description) query.Catalog {
+	c.Table = func(name row.Name) (*row.Table, error) {
+		t, err := described.Table(ctx, name)
+		return t, catalogError(ctx, err)
+	}
+	if c.ForeignKeys != nil {
+		c.ForeignKeys = func(name row.Name) ([]sqlinfo.ForeignKey, error) {
+			keys, err := described.ForeignKeys(ctx, name)
+			return keys, catalogError(ctx, err)
+		}
+	}
+	return c
 }
 
 func (w *Write) dialect() *sqldialect.Dialect { return sqldialect.Of(w.db.Engine()) }
@@ -51,7 +79,7 @@ func (p *plan) schemaAssertion() sqltx.Statement {
 
 // catalogError marks a failure to read the catalog as an outage, so that clients keep the write.
 func catalogError(ctx context.Context, err error) error {
-	if ctx.Err() != nil || errors.Is(err, feed.ErrNoTable) || errors.Is(err, feed.ErrTableUnfit) ||
+	if err == nil || ctx.Err() != nil || errors.Is(err, feed.ErrNoTable) || errors.Is(err, feed.ErrTableUnfit) ||
 		errors.Is(err, feed.ErrStatement) {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -64,8 +65,8 @@ func (s *step) parseWhere(all []*step) error {
 func (m *matcher) serve(w *Write) {
 	m.write = w
 	m.decider.db = w.db
-	m.decider.define = func(ctx context.Context) (question, error) {
-		table, err := w.db.Table(ctx, w.table)
+	m.decider.define = func(ctx context.Context, described *dbschema.Description) (question, error) {
+		table, err := described.Table(ctx, w.table)
 		if err != nil {
 			return question{}, catalogError(ctx, err)
 		}

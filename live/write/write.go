@@ -70,14 +70,17 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
+	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/internal/timing"
+	"github.com/tidewire/tidewire/internal/turn"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/secure"
@@ -117,6 +120,8 @@ type Write struct {
 	schema atomic.Value                 // string: the fingerprint that a transaction saw last
 	typed  atomic.Bool                  // transactions implement sqltx.Querier
 	shown  func(entity string, table row.Name, column string) bool
+
+	compiling turn.Turn // of plan
 
 	// steps do the work of an upsert or of Definition.Steps. step is set in their writes.
 	steps   []*step
@@ -200,32 +205,53 @@ func (w *Write) Prepare(ctx context.Context) error {
 		}
 		return w.check(ctx)
 	}
-	policies, err := w.policyPlans(ctx)
-	if err != nil {
+	if _, _, isCurrent, err := w.planBasis(ctx); isCurrent || err != nil {
 		return err
 	}
-	version := w.schemaVersion(ctx, timing.WriteRules)
-	schema, ran := w.schema.Load().(string)
-	if p := w.plan.Load(); p != nil && p.schema == schema && p.policies == policies && p.version == version {
-		return nil
+	return w.compiling.Do(ctx, func() error { return w.replan(ctx) })
+}
+
+// planBasis returns the present policies and version of the schema. isCurrent means that the plan
+// is for those, and for the fingerprint that a transaction saw last.
+func (w *Write) planBasis(ctx context.Context) (policies *rlsplan.Set, version string, isCurrent bool, err error) {
+	if policies, err = w.policyPlans(ctx); err != nil {
+		return nil, "", false, err
 	}
+	version = w.schemaVersion(ctx, timing.WriteRules)
+	schema, _ := w.schema.Load().(string)
+	p := w.plan.Load()
+	return policies, version, p != nil && p.schema == schema && p.policies == policies && p.version == version, nil
+}
+
+// replan compiles the plan, unless another caller has just done so.
+func (w *Write) replan(ctx context.Context) error {
+	policies, version, isCurrent, err := w.planBasis(ctx)
+	if isCurrent || err != nil {
+		return err
+	}
+	schema, ran := w.schema.Load().(string)
+	since := dbschema.Since(ctx)
+	if ran { // The description must not be older than the fingerprint.
+		since = time.Now()
+	}
+	described := w.schemaCache(ctx).Describe(ctx, w.db, since)
 	if policies, err = w.withUpdatePlans(ctx, policies); err != nil {
 		return err
 	}
-	table, err := w.db.Table(ctx, w.table)
+	table, err := described.Table(ctx, w.table)
 	if err != nil {
 		if ran {
 			err = catalogError(ctx, err)
 		}
 		return fmt.Errorf("%s: %w", w.title(), err)
 	}
-	p, err := w.compile(ctx, table, policies)
+	p, err := w.compile(ctx, described, table, policies)
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.title(), err)
 	}
 	p.schema, p.replaces = schema, p.dialect().ReplacesRows(schema)
 	p.version = version
-	w.compileAllowedRoles(ctx, p)
+	w.compileAllowedRoles(ctx, described, p)
 	w.plan.Store(p)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
@@ -24,7 +25,7 @@ func (ms *Mutations) check(ctx context.Context) error {
 	ms.mu.RLock()
 	all, shown := slices.Collect(maps.Values(ms.byName)), ms.shown
 	ms.mu.RUnlock()
-	described := feed.Prefetch(ctx, ms.Database, ms.tablesOf(all))
+	described := dbschema.Prefetch(ctx, ms.Database, ms.tablesOf(all))
 	for _, d := range all {
 		var err error
 		if d.write == nil || d.Write.SQL != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/row"
@@ -21,7 +22,7 @@ import (
 // AnalyzeSelect implements [sqlinfo.Analyzer]. The statement becomes a temporary view in a
 // transaction that is rolled back, and the catalog says what that view depends on.
 func (d *Database) AnalyzeSelect(ctx context.Context, sql string) (*sqlinfo.Select, error) {
-	return sqlinfo.Once(ctx, d, "analysis", sql, func() (*sqlinfo.Select, error) { return d.analyzeSelect(ctx, sql) })
+	return dbschema.Once(ctx, dbschema.In(ctx, d), "analysis", sql, func() (*sqlinfo.Select, error) { return d.analyzeSelect(ctx, sql) })
 }
 
 func (d *Database) analyzeSelect(ctx context.Context, sql string) (*sqlinfo.Select, error) {

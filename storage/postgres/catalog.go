@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -456,11 +455,6 @@ func (d *Database) Table(ctx context.Context, name row.Name) (*row.Table, error)
 	if p, ok := found[name]; ok {
 		return p.table, p.err
 	}
-	return sqlinfo.Once(ctx, d, "table", name, func() (*row.Table, error) { return d.publishedTable(ctx, name) })
-}
-
-// publishedTable describes a table, after adding it to the publication if that lacks it.
-func (d *Database) publishedTable(ctx context.Context, name row.Name) (*row.Table, error) {
 	for attempt := 0; ; attempt++ {
 		x, l, err := d.find(ctx, name)
 		if err != nil {

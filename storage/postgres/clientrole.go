@@ -54,13 +54,17 @@ SELECT sum(hashtextextended(part, 0)), (%s) FROM (
 // publishedSchemasSQL is a part of policyVersionSQL that needs PostgreSQL 15.
 const publishedSchemasSQL = `UNION ALL SELECT (m.oid, m.xmin)::text FROM pub JOIN pg_publication_namespace m ON pnpubid = pub.oid`
 
-// foreignKeyPartsSQL adds the foreign keys to policyVersionSQL, and the triggers that no longer
-// enforce them.
-const foreignKeyPartsSQL = `UNION ALL SELECT (k.oid, k.xmin)::text FROM relations r JOIN pg_constraint k ON conrelid = r.oid
-	UNION ALL SELECT oid::text FROM pg_trigger WHERE tgenabled = 'D'`
+// describedPartsSQL adds to policyVersionSQL what else a shared description depends on: foreign
+// keys, the triggers that no longer enforce them, the index that is the key, inheritance and types.
+const describedPartsSQL = `UNION ALL SELECT (k.oid, k.xmin)::text FROM relations r JOIN pg_constraint k ON conrelid = r.oid
+	UNION ALL SELECT oid::text FROM pg_trigger WHERE tgenabled = 'D'
+	UNION ALL SELECT (indexrelid, indisreplident)::text FROM relations r JOIN pg_index ON indrelid = r.oid AND indisunique AND indisvalid
+	UNION ALL SELECT (inhrelid, inhparent)::text FROM relations r JOIN pg_inherits ON inhrelid = r.oid
+	UNION ALL SELECT (t.oid, t.xmin)::text FROM pg_type t LEFT JOIN pg_class c ON c.oid = typrelid
+		WHERE t.oid >= 16384 AND typarray <> 0 AND (c.oid IS NULL OR relpersistence <> 't' AND NOT relispartition)`
 
 func (d *Database) schemaVersion(ctx context.Context) (string, error) {
-	rows, err := d.query(ctx, fmt.Sprintf(policyVersionSQL, searchPathsSQL, foreignKeyPartsSQL), d.opts.Publication)
+	rows, err := d.query(ctx, fmt.Sprintf(policyVersionSQL, searchPathsSQL, describedPartsSQL), d.opts.Publication)
 	if err != nil {
 		return "", err
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"maps"
 
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -33,7 +33,7 @@ func (d *Database) Prefetch(ctx context.Context, names []row.Name) context.Conte
 		published = append(published, x.name())
 	}
 	d.findAll(ctx, published, found)
-	return sqlinfo.BeginPass(context.WithValue(ctx, prefetchKey{d}, found), d, names)
+	return dbschema.Begin(context.WithValue(ctx, prefetchKey{d}, found), d, names)
 }
 
 // findAll is [Database.find] for many tables. It returns those that have yet to be published.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
@@ -37,7 +38,7 @@ type storedProfile struct {
 
 // ProfileTable implements [sqlinfo.Profiler].
 func (d *Database) ProfileTable(ctx context.Context, t *row.Table) (*sqlinfo.Profile, error) {
-	stored, err := sqlinfo.OfTable(ctx, d, "profile", t.Name, func(names []row.Name) (map[row.Name]*storedProfile, error) {
+	stored, err := dbschema.OfTable(ctx, dbschema.In(ctx, d), "profile", t.Name, func(names []row.Name) (map[row.Name]*storedProfile, error) {
 		return d.profiles(ctx, names)
 	})
 	if err != nil {

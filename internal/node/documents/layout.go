@@ -211,6 +211,19 @@ func (l *layout) target() target {
 }
 
 func (s *Service) layoutOf(ctx context.Context, d *declaration) (*layout, error) {
+	if l := d.layout.Load(); l != nil && l.resets == s.resets.Load() {
+		return l, nil
+	}
+	var l *layout
+	err := d.describing.Do(ctx, func() (err error) {
+		l, err = s.describeLayout(ctx, d)
+		return err
+	})
+	return l, err
+}
+
+// describeLayout reads the layout, unless another caller has just done so.
+func (s *Service) describeLayout(ctx context.Context, d *declaration) (*layout, error) {
 	resets := s.resets.Load()
 	if l := d.layout.Load(); l != nil && l.resets == resets {
 		return l, nil

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
-	"github.com/tidewire/tidewire/live/internal/schemaversion"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -74,7 +74,7 @@ type Catalog struct {
 	// Indexes, if not nil, returns the keys of the indexes that have all rows of a table.
 	Indexes func(*row.Table) [][]row.OrderKey
 	// Schema is the engine's, or nil.
-	Schema *schemaversion.Cache
+	Schema *dbschema.Cache
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
 	Watcher any
 }

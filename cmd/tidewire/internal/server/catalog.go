@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live"
@@ -20,14 +21,12 @@ const withClock = time.Hour
 
 // catalogOf has all rules and entities of a configuration, so that their order does not matter.
 func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.Catalog {
-	tables := map[row.Name]*row.Table{}
+	described := dbschema.In(ctx, db)
 	c := query.Catalog{Entities: map[string]query.Visibility{}, Rules: map[string]query.Rule{}}
 	c.Schema = dburl.Schema(string(cfg.Database))
-	c.Table = func(name row.Name) (_ *row.Table, err error) {
-		if tables[name] == nil {
-			tables[name], err = db.Table(ctx, name)
-		}
-		return tables[name], markOutage(db, err)
+	c.Table = func(name row.Name) (*row.Table, error) {
+		table, err := described.Table(ctx, name)
+		return table, markOutage(db, err)
 	}
 	for _, e := range cfg.Entities {
 		c.Entities[e.Name] = query.Visibility{

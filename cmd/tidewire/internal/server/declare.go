@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/inputs/usage"
@@ -377,7 +378,7 @@ func tableOf(ctx context.Context, db feed.Database, from string) (*row.Table, er
 	if db == nil {
 		return nil, nil
 	}
-	table, err := db.Table(ctx, row.ParseName(db.Engine(), from))
+	table, err := dbschema.In(ctx, db).Table(ctx, row.ParseName(db.Engine(), from))
 	err = markOutage(db, err)
 	if err != nil && !errors.Is(err, ErrUnreachable) {
 		return nil, fmt.Errorf("from: %w", err)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -27,20 +28,5 @@ func Prefetch(ctx context.Context, db feed.Database, cfg config.Config) context.
 			names = append(names, row.ParseName(db.Engine(), q.From))
 		}
 	}
-	return context.WithValue(feed.Prefetch(ctx, db, names), prefetchedKey{}, true)
+	return context.WithValue(dbschema.Prefetch(ctx, db, names), prefetchedKey{}, true)
 }
-
-// describedDatabase takes its tables from a context of [Prefetch], whatever the caller's context
-// is. A check can thereby use those descriptions without passing them on to a running node.
-type describedDatabase struct {
-	feed.Database
-	prefetched context.Context
-}
-
-// Table implements [feed.Database].
-func (d describedDatabase) Table(_ context.Context, name row.Name) (*row.Table, error) {
-	return d.Database.Table(d.prefetched, name)
-}
-
-// Unwrap lets [feed.As] find the optional interfaces of the database.
-func (d describedDatabase) Unwrap() feed.Database { return d.Database }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
@@ -66,7 +67,7 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 		return nil, nil
 	}
 	blocked := map[string]error{}
-	described := describedDatabase{Database: db, prefetched: Prefetch(ctx, db, cfg)}
+	ctx = dbschema.Together(ctx)
 	lackingRole := sync.OnceValue(func() map[string]bool { return entitiesLackingRole(node) })
 	for _, m := range d.Mutations {
 		if why := whyUndecidable(ctx, node, db, m.Mutation); why != nil {
@@ -76,7 +77,7 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 		if m.Write == nil || len(m.SQL) > 0 {
 			continue
 		}
-		w, err := write.NewSteps(m.Name, *m.Definition(), d.entity, described)
+		w, err := write.NewSteps(m.Name, *m.Definition(), d.entity, db)
 		if err != nil {
 			return nil, err
 		}

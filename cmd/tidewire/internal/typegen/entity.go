@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -96,7 +97,7 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 func (t *typeModel) addEntities(ctx context.Context, db feed.Database) (*exposure.Columns, error) {
 	shown := &exposure.Columns{}
 	for _, e := range t.cfg.Entities {
-		table, err := db.Table(ctx, row.ParseName(db.Engine(), e.From))
+		table, err := dbschema.In(ctx, db).Table(ctx, row.ParseName(db.Engine(), e.From))
 		if err != nil {
 			return nil, err
 		}

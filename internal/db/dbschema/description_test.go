@@ -1,4 +1,4 @@
-package sqlinfo_test
+package dbschema_test
 
 import (
 	"context"
@@ -6,35 +6,43 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-func TestAnswersLastForOnePass(t *testing.T) {
-	db, other := new(int), new(int)
+type database struct{ feed.Database }
+
+type wrapper struct{ feed.Database }
+
+func (w wrapper) Unwrap() feed.Database { return w.Database }
+
+func TestAnswersLastAsLongAsTheirContext(t *testing.T) {
+	db, other := &database{}, &database{}
 	a, b, c := row.Name{Table: "a"}, row.Name{Table: "b"}, row.Name{Table: "c"}
-	first := sqlinfo.BeginPass(t.Context(), db, []row.Name{a, b})
-	second := sqlinfo.BeginPass(first, db, []row.Name{a, b})
+	first := dbschema.Begin(t.Context(), db, []row.Name{a, b})
+	second := dbschema.Begin(first, db, []row.Name{a, b})
 	reads := 0
 	for _, step := range []struct {
 		what  string
 		ctx   context.Context
-		db    *int
+		db    feed.Database
 		table row.Name
 		fails bool
 		want  string
 	}{
-		{"no pass", t.Context(), db, a, false, "read 1 of 1 tables"},
-		{"no pass again", t.Context(), db, a, false, "read 2 of 1 tables"},
+		{"no description", t.Context(), db, a, false, "read 1 of 1 tables"},
+		{"no description again", t.Context(), db, a, false, "read 2 of 1 tables"},
 		{"a failure", first, db, a, true, ""},
 		{"after the failure", first, db, a, false, "read 4 of 2 tables"},
-		{"another table of the pass", first, db, b, false, "read 4 of 2 tables"},
+		{"another expected table", first, db, b, false, "read 4 of 2 tables"},
+		{"a wrapper", first, wrapper{db}, b, false, "read 4 of 2 tables"},
 		{"an unexpected table", first, db, c, false, "read 5 of 1 tables"},
 		{"the unexpected table again", first, db, c, false, "read 5 of 1 tables"},
 		{"another database", first, other, a, false, "read 6 of 1 tables"},
-		{"a later pass", second, db, a, false, "read 7 of 2 tables"},
+		{"a later description", second, db, a, false, "read 7 of 2 tables"},
 	} {
-		got, err := sqlinfo.OfTable(step.ctx, step.db, "topic", step.table, func(tables []row.Name) (map[row.Name]string, error) {
+		got, err := dbschema.OfTable(step.ctx, dbschema.In(step.ctx, step.db), "topic", step.table, func(tables []row.Name) (map[row.Name]string, error) {
 			reads++
 			if step.fails {
 				return nil, errors.New("away")
