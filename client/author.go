@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/wire"
@@ -100,14 +101,14 @@ func (c *Client) currentLogin() login {
 
 // checkAuthor rejects a credential of someone other than a write's author. The server itself
 // compares the claims of a confirmed author.
-func (c *Client) checkAuthor(ctx context.Context, header http.Header, a Author) error {
+func (c *Client) checkAuthor(ctx context.Context, header http.Header, a Author, wait time.Duration) error {
 	token, l := authorOf(header.Get("Authorization")), c.currentLogin()
 	if !a.Confirmed && (a == token || a.Claims == "") {
 		return nil
 	}
 	now := l.named
 	if !l.fresh || l.token != token {
-		answer, err := c.request(ctx, header, "", []byte(noWrites))
+		answer, err := c.request(ctx, header, "", []byte(noWrites), wait)
 		if err != nil {
 			return unsent(err)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/fault"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // Enqueue puts a write into [Options].Outbox and returns its key. It is kept when Enqueue returns.
@@ -52,6 +53,8 @@ func (c *Client) drainOutbox(ctx context.Context) {
 	var head string // the first write that waits, and what it has met
 	var faulty faults
 	most := batchWrites
+	silences := 0
+	elsewhere := false                     // the last request met a node that is frozen or sends clients away
 	for failures := 1; ctx.Err() == nil; { // nothing is known of the server yet
 		batch := o.next()
 		if len(batch) == 0 {
@@ -64,17 +67,27 @@ func (c *Client) drainOutbox(ctx context.Context) {
 		batch = batch[:min(most, len(batch))]
 		if batch[0].Key != head {
 			head, faulty = batch[0].Key, faults{}
+			silences = 0
 		}
+		wait := waitAfter(silences)
 		var err error
-		if failures > 0 || batch[0].Sent.IsZero() {
+		if failures > 0 && !elsewhere || batch[0].Sent.IsZero() {
 			// A write counts as sent only when there is a server: without one it may wait for
 			// months.
-			if _, err = c.send(ctx, nil); err != nil {
+			if _, err = c.send(ctx, nil, wait); err != nil {
 				faulty = faults{}
 			}
 		}
 		if err = errors.Join(err, o.bind(batch, c.currentLogin())); err == nil {
-			err = c.sendBatch(ctx, o, batch, &faulty)
+			err = c.sendBatch(ctx, o, batch, &faulty, wait)
+		}
+		if errors.Is(err, errSilent) {
+			silences++
+		}
+		// Behind a round-robin proxy, an empty request would use up the turn of the healthy node.
+		elsewhere = errors.Is(err, errSilent) || errors.Is(err, &wire.Error{Code: wire.CodeDraining})
+		if elsewhere {
+			most = len(batch) // No further write counts as sent meanwhile.
 		}
 		switch {
 		case err == nil:
@@ -100,17 +113,17 @@ func (c *Client) drainOutbox(ctx context.Context) {
 
 // sendBatch sends writes and notes what became of them. It returns why the first that is left
 // cannot be done now.
-func (c *Client) sendBatch(ctx context.Context, o *Outbox, batch []Write, head *faults) error {
+func (c *Client) sendBatch(ctx context.Context, o *Outbox, batch []Write, head *faults, wait time.Duration) error {
 	if err := o.markSent(batch, c.wall()); err != nil {
 		return err
 	}
-	outcomes, err := c.send(ctx, batch)
+	outcomes, err := c.send(ctx, batch, wait)
 	if err != nil {
-		outcomes, err = []written{{later: err, whole: fault.Is(err)}}, nil
+		outcomes, err = []written{{later: err, whole: fault.Is(err) && !errors.Is(err, errSilent)}}, nil
 	}
 	if outcomes[0].whole {
 		// It may be about every request there is: then no write is to blame.
-		if _, err := c.send(ctx, nil); err != nil {
+		if _, err := c.send(ctx, nil, wait); err != nil {
 			return err
 		}
 		if len(batch) > 1 {

@@ -160,9 +160,13 @@ func (c *Client) newWrite(name string, input, before any) (w Write, err error) {
 func (c *Client) deliver(ctx context.Context, w Write) (Applied, error) {
 	var faulty faults
 	var earlier error
+	silences := 0
 	begun := false
 	for failures := 1; ; failures++ {
-		out, err := c.send(ctx, []Write{w})
+		out, err := c.send(ctx, []Write{w}, waitAfter(silences))
+		if errors.Is(err, errSilent) {
+			silences++
+		}
 		if err == nil {
 			switch err = out[0].later; {
 			case out[0].refused != nil && begun:
@@ -183,7 +187,9 @@ func (c *Client) deliver(ctx context.Context, w Write) (Applied, error) {
 			if ctx.Err() != nil { // the attempt was cut short, so its error does not name the outage
 				err = withEarlier(err, earlier)
 			} else if backoff.Sleep(ctx, c.pause(err, failures, faulty)) {
-				earlier = err
+				if earlier == nil || !errors.Is(err, errSilent) { // Silence names no cause either.
+					earlier = err
+				}
 				continue
 			}
 			err = fmt.Errorf("%w: %w", ctx.Err(), err)
@@ -278,8 +284,8 @@ type batchAnswer struct {
 
 // send sends writes in one request, and returns what became of them. There may be fewer outcomes
 // than writes, and there is at least one. The error is why there is no answer. The writes have
-// one author.
-func (c *Client) send(ctx context.Context, writes []Write) ([]written, error) {
+// one author. The server has the time wait to respond.
+func (c *Client) send(ctx context.Context, writes []Write, wait time.Duration) ([]written, error) {
 	type request struct {
 		Key       string          `json:"key"`
 		Name      string          `json:"name"`
@@ -303,7 +309,7 @@ func (c *Client) send(ctx context.Context, writes []Write) ([]written, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
-	answer, err := c.post(ctx, author, text)
+	answer, err := c.post(ctx, author, text, wait)
 	if err != nil {
 		var refused *Refused
 		if errors.As(err, &refused) && len(writes) > 0 {
@@ -327,7 +333,7 @@ func (c *Client) send(ctx context.Context, writes []Write) ([]written, error) {
 }
 
 // post posts mutations, with another token if the first is refused.
-func (c *Client) post(ctx context.Context, author Author, body []byte) (answer batchAnswer, err error) {
+func (c *Client) post(ctx context.Context, author Author, body []byte, wait time.Duration) (answer batchAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, writeWait)
 	defer cancel()
 	for refused := ""; ; {
@@ -335,11 +341,11 @@ func (c *Client) post(ctx context.Context, author Author, body []byte) (answer b
 		if !ok {
 			return answer, unsent(end.err)
 		}
-		if err = c.checkAuthor(ctx, header, author); err == nil {
-			answer, err = c.request(ctx, header, author.Identity, body)
+		if err = c.checkAuthor(ctx, header, author, wait); err == nil {
+			answer, err = c.request(ctx, header, author.Identity, body, wait)
 		}
 		if e, ok := errors.AsType[*Refused](err); ok && e.Code == wire.CodeIdentityChanged {
-			_, _ = c.request(ctx, header, "", []byte(noWrites)) // learns the identity for new writes
+			_, _ = c.request(ctx, header, "", []byte(noWrites), wait) // learns the identity for new writes
 		}
 		if !errors.Is(err, errUnauthorized) || refused != "" || c.opts.Token == nil {
 			return answer, err
@@ -353,7 +359,15 @@ const noWrites = `{"mutations":[]}`
 var errUnauthorized = errors.New("client: the credential was rejected")
 
 // request makes one HTTP request.
-func (c *Client) request(ctx context.Context, header http.Header, identity string, body []byte) (answer batchAnswer, err error) {
+func (c *Client) request(ctx context.Context, header http.Header, identity string, body []byte, wait time.Duration) (answer batchAnswer, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, wait, errSilent)
+	defer cancel()
+	defer func() {
+		// Not every transport returns the cause.
+		if errors.Is(err, context.DeadlineExceeded) && context.Cause(ctx) == errSilent && !errors.Is(err, errSilent) {
+			err = fmt.Errorf("%w: %w", errSilent, err)
+		}
+	}()
 	address := c.mutationsURL()
 	if identity != "" {
 		address += "?identity=" + url.QueryEscape(identity)
@@ -425,8 +439,16 @@ var errTogether = errors.New("client: a batch of writes was rejected")
 
 var errLargeAnswer = errors.New("client: the response is larger than MaxMessageBytes")
 
-// writeWait bounds one request. The server gives up its work earlier.
+// writeWait bounds one attempt. The server gives up its work earlier.
 const writeWait = 45 * time.Second
+
+// errSilent means that a request was given up before writeWait.
+var errSilent = fmt.Errorf("no response in time: %w", context.DeadlineExceeded)
+
+// waitAfter returns the time for a write's next request, after some have ended with errSilent. The
+// first three get 10 s, because each may meet a frozen node. The time then doubles, so that a slow
+// write still ends.
+func waitAfter(silences int) time.Duration { return 10 * time.Second << max(silences-2, 0) }
 
 // writeCredential returns the headers of a request: with the token that the connection uses, or
 // with a new one if there is none or it was refused.

@@ -101,6 +101,11 @@ it('the keys of one millisecond are in order too', () => {
   expect(ids.every((id, i) => id.length === 36 && id > (ids[i - 1] ?? ''))).toBe(true)
 })
 
+/** Lets up to 30 s pass, but not so much that the next request is given up. */
+async function nextRequest(backend: Backend): Promise<void> {
+  for (let i = 0; i < 30 && !backend.requests.length; i++) await vi.advanceTimersByTimeAsync(1000)
+}
+
 describe('what a page writes', () => {
   // Shows L13, L17 and S39.
   it('shows at once and everywhere, with one call of listeners, and leaves other rows and lists alone', async () => {
@@ -251,7 +256,7 @@ describe('what a page writes', () => {
       await vi.advanceTimersByTimeAsync(30_000)
       backend.requests.shift()?.answer(Response.json({ code }, { status }))
     }
-    await vi.advanceTimersByTimeAsync(30_000)
+    await nextRequest(backend)
     expect(backend.requests).toHaveLength(1)
     backend.requests.shift()?.answer(Response.json(kept ? { results: [{ result: 7 }] } : { result: 7 }))
     expect(await write.accepted).toBe(7)
@@ -425,7 +430,7 @@ describe('what a page writes', () => {
     await settle()
     backend.execute({ lose: true })
     await arrive()
-    await vi.advanceTimersByTimeAsync(30_000)
+    await nextRequest(backend)
     backend.execute()
     await arrive()
     expect(backend.requests[0]?.body.mutations).toMatchObject([{ name: 'edit', input: { id: 57, title: 'f' } }])
@@ -1084,7 +1089,7 @@ describe('what a page writes', () => {
     await vi.advanceTimersByTimeAsync(5000)
     expect(backend.requests).toEqual([])
     await world.accept({ actor: 'ann' })
-    await vi.advanceTimersByTimeAsync(30_000)
+    await nextRequest(backend)
     expect(backend.requests.map(({ headers }) => headers['Authorization'])).toEqual(['Bearer t2'])
     backend.requests.shift()?.answer(Response.json({ result: 7 }))
     expect(await write.accepted).toBe(7)

@@ -22,7 +22,51 @@ async function open(withLocal = true, token?: () => string) {
   }
 }
 
+/** Opens a page whose socket answers probes, as one to a healthy node does. */
+async function openHealthy(withLocal: boolean) {
+  const page = await open(withLocal)
+  for (const socket of page.world.sockets) {
+    socket.answersHeartbeats = true
+    socket.welcome = socket.welcome.bind(socket, { actor: 'ann', identity: 'org:0' })
+  }
+  return page
+}
+
 describe.each([true, false])('local: %s', (withLocal) => {
+  it('sends a write again after 10 s without a response, and so the next write', async () => {
+    const { shop, write } = await openHealthy(withLocal)
+    const respond = fetch
+    const frozen = vi.fn(respond)
+    vi.stubGlobal('fetch', frozen)
+    for (const note of 'ab') {
+      frozen.mockReturnValueOnce(new Promise(() => {}))
+      const mine = write(edit(note))
+      await shop.run(9500)
+      expect(mine.outcome).toBe('pending')
+      await shop.run(1500)
+      expect(mine.outcome).toBe('saved')
+    }
+    expect(shop.applied.map(({ note }) => note)).toEqual(['a', 'b'])
+  })
+
+  it('doubles the time of a slow write, which is applied once', async () => {
+    const { shop, write } = await openHealthy(withLocal)
+    shop.latency = () => 12_500
+    const mine = write(edit('slow'))
+    await shop.run(90_000, 90)
+    expect(mine.outcome).toBe('saved')
+    expect(shop.calls.map(({ key }) => key)).toEqual(Array(5).fill(shop.calls[0]?.key))
+    expect(shop.applied).toHaveLength(1)
+  })
+
+  it('lets a send function take longer than a first request', async () => {
+    const { shop, client } = await open(withLocal)
+    const send = vi.fn(() => new Promise((resolve) => setTimeout(resolve, 50_000)))
+    const mine = track(client.mutate(defineMutation('own', { send })({})))
+    await shop.run(55_000, 55)
+    expect([mine.outcome, send.mock.calls.length]).toEqual(['saved', 1])
+  })
+
   it('keeps the order of edits across an outage, and compares only supplied columns', async () => {
     const { shop, write, line } = await open(withLocal)
     shop.online = false

@@ -3,7 +3,7 @@ import { TidewireError } from '../error.js'
 import type { Connection } from '../socket/connection.js'
 import type { Fingerprint } from '../socket/identity.js'
 import { watchRequest } from './patience.js'
-import { isUndeployed, REQUEST_TIMEOUT_MS } from './retry.js'
+import { FIRST_TIMEOUT_MS, isUndeployed, REQUEST_TIMEOUT_MS } from './retry.js'
 import type { Columns, RecordId } from './tx.js'
 
 /** A record in a response. `row` is null if it was deleted, and absent in a repeated response. */
@@ -109,6 +109,9 @@ interface Request {
   readonly check?: (token: string | undefined) => void
 }
 
+/** The key of the write that last got no response, and how often that has happened. */
+const slow = /* @__PURE__ */ new WeakMap<Connection, readonly [key: string | undefined, silences: number]>()
+
 /** Posts to the Tidewire server whose socket is at `url`. Never rejects. */
 export async function post(connection: Connection, url: string | URL, request: Request): Promise<Attempt> {
   const { path = '', body, key, identity } = request
@@ -131,11 +134,21 @@ export async function post(connection: Connection, url: string | URL, request: R
     ...(token && { Authorization: `Bearer ${token}` }),
   }
   let retryAfterMs: number | undefined
+  let timer: ReturnType<typeof setTimeout> | undefined
   return bounded<Attempt>(request.signal, async (signal, abort) => {
     const stopWatching = watchRequest(connection, () => {
       retryAfterMs = 1
       abort()
     })
+    // Any of three attempts may meet a frozen node. The time then doubles, up to that of `bounded`,
+    // so that a slow write still ends.
+    const [slowKey, count] = slow.get(connection) ?? []
+    const silences = (slowKey === key && count) || 0
+    const ms = FIRST_TIMEOUT_MS << Math.max(silences - 2, 0)
+    timer = setTimeout(() => {
+      slow.set(connection, [key, silences + 1])
+      abort()
+    }, ms)
     signal.addEventListener('abort', stopWatching)
     const response = await fetch(address, {
       method: 'POST',
@@ -144,8 +157,10 @@ export async function post(connection: Connection, url: string | URL, request: R
       body: JSON.stringify(body),
       signal,
     }).finally(stopWatching)
+    clearTimeout(timer)
     const { ok, status } = response
     const answer = await response.json().catch(() => {})
+    if (status < 500 && slowKey === key) slow.delete(connection)
     if (ok && answer) return { done: answer }
     if (status === 401) tokens._refused(token)
     // The claims behind the token have changed. A new connection learns them.
@@ -166,7 +181,10 @@ export async function post(connection: Connection, url: string | URL, request: R
       later: new TidewireError('CONNECTION_FAILED', { cause }),
       fault: !ok && status !== 511 && !isOutage(status),
     }
-  }).catch((error) => ({ later: new TidewireError('CONNECTION_FAILED', { cause: String(error), retryAfterMs }) }))
+  }).catch((error) => {
+    clearTimeout(timer)
+    return { later: new TidewireError('CONNECTION_FAILED', { cause: String(error), retryAfterMs }) }
+  })
 }
 
 /** Classifies the response of an application's endpoint. The 4xx in `retried` reject no write. */

@@ -4,6 +4,8 @@ import { warn } from '../held/hold.js'
 
 /** A request without a response is aborted after this time. */
 export const REQUEST_TIMEOUT_MS = 60_000
+/** A write's first requests to Tidewire have less time, because their node may be frozen. */
+export const FIRST_TIMEOUT_MS = 10_000
 export const MAX_DELAY_MS = 30_000
 const STALL_MS = 120_000
 const DEPLOYMENT_MS = 600_000
