@@ -74,8 +74,12 @@ func (x *examination) declare(ctx context.Context) error {
 		return err
 	}
 	declared, rejected := server.DeclareAll(ctx, s.Node, x.db, x.cfg)
+	// One call parses the files once, and keeps the errors apart.
+	if all, ok := x.probing.Locate(errors.Join(rejected...)).(interface{ Unwrap() []error }); ok {
+		rejected = all.Unwrap()
+	}
 	for _, err := range rejected {
-		x.failDatabase(x.probing.Locate(err))
+		x.failDatabase(err)
 	}
 	x.node = s.Node
 	x.declared = declared

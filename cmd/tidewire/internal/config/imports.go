@@ -202,7 +202,7 @@ func rejectRepeatedNames(settings map[string]any, main []byte, imports []File) e
 				name, named = declaration["pattern"].(string)
 			}
 			if earlier, repeated := first[name]; named && repeated {
-				place := placeOf([]string{key, fmt.Sprint(earlier)}, main, imports)
+				place := placeOf([]string{key, fmt.Sprint(earlier)}, parseOnce(main, imports)())
 				return Errorf("%s[%d] %q: declared twice, first at %s; rename or remove one", key, i, name, place.inFull())
 			}
 			first[name] = i

@@ -10,6 +10,7 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"sync"
 
 	"go.yaml.in/yaml/v3"
 
@@ -23,6 +24,10 @@ var leadingKey = regexp.MustCompile(`^(?:unknown key |')?([\w.\[\]-]+)(?: "[^"]*
 // Locate adds to a configuration error the place of the key that it starts with, and advice, unless
 // the environment or a flag overrides that key. It returns other errors unchanged.
 func Locate(err error, file []byte, getenv func(string) string, flags map[string]any, imports ...File) error {
+	return locate(err, parseOnce(file, imports), getenv, flags)
+}
+
+func locate(err error, files func() []parsedFile, getenv func(string) string, flags map[string]any) error {
 	switch e := err.(type) {
 	case interface{ Unwrap() []error }:
 		parts := slices.Clone(e.Unwrap())
@@ -30,7 +35,7 @@ func Locate(err error, file []byte, getenv func(string) string, flags map[string
 			return err
 		}
 		for i, part := range parts {
-			parts[i] = Locate(part, file, getenv, flags, imports...)
+			parts[i] = locate(part, files, getenv, flags)
 		}
 		return errors.Join(parts...)
 	case *wire.Error:
@@ -39,7 +44,7 @@ func Locate(err error, file []byte, getenv func(string) string, flags map[string
 			return err
 		}
 		path := strings.FieldsFunc(m[1]+"."+m[2], func(r rune) bool { return strings.ContainsRune(".[]", r) })
-		at := placeOf(path, file, imports)
+		at := placeOf(path, files())
 		if at.line == 0 {
 			return err
 		}
@@ -73,19 +78,35 @@ func (p place) inFull() string {
 	return fmt.Sprintf("line %d of %s", p.line, cmp.Or(p.file, "the main file"))
 }
 
+// parsedFile is the main file or an imported one.
+type parsedFile struct {
+	path     string
+	root     *yaml.Node
+	settings map[string]any
+}
+
+// parseOnce returns a function that parses the files at its first call. The main file is the first.
+func parseOnce(main []byte, imports []File) func() []parsedFile {
+	return sync.OnceValue(func() (files []parsedFile) {
+		for _, f := range slices.Concat([]File{{Data: main}}, imports) {
+			parsed := parsedFile{path: f.Path, root: rootOf(f.Data)}
+			_ = parsed.root.Decode(&parsed.settings) // A malformed file has an error of its own.
+			files = append(files, parsed)
+		}
+		return files
+	})
+}
+
 // placeOf takes a path in the joined configuration.
-func placeOf(path []string, main []byte, imports []File) place {
-	if imports == nil || len(path) < 2 || !slices.Contains(importable, path[0]) {
-		return place{}.within(rootOf(main), path)
+func placeOf(path []string, files []parsedFile) place {
+	if len(files) == 1 || len(path) < 2 || !slices.Contains(importable, path[0]) {
+		return place{}.within(files[0].root, path)
 	}
 	index, _ := strconv.Atoi(path[1]) // A position follows the name of a list.
-	for _, f := range slices.Concat([]File{{Data: main}}, imports) {
-		root := rootOf(f.Data)
-		var settings map[string]any
-		_ = root.Decode(&settings) // A malformed file has an error of its own.
-		items, _ := settings[path[0]].([]any)
+	for _, f := range files {
+		items, _ := f.settings[path[0]].([]any)
 		if index < len(items) {
-			return place{file: f.Path, index: index}.within(root, slices.Concat(path[:1], []string{strconv.Itoa(index)}, path[2:]))
+			return place{file: f.path, index: index}.within(f.root, slices.Concat(path[:1], []string{strconv.Itoa(index)}, path[2:]))
 		}
 		index -= len(items)
 	}
