@@ -128,6 +128,21 @@ func (en *Entry) Delta(sum string) (f Frame, ok bool) {
 	return Frame{Version: version, Payload: payload}, true
 }
 
+// unchangedRows implements [livehooks.Results.Unchanged]. Unlike [Entry.Delta], it serves every
+// strategy, since a row's checksum covers its includes and totals.
+func unchangedRows(en *Entry, sum string) (sums []uint32) {
+	en.logMu.Lock()
+	defer en.logMu.Unlock()
+	win := en.win
+	if win == nil || string(appendSum(nil, win.sum)) != sum || !win.q.OrderShown() {
+		return nil
+	}
+	for _, s := range win.slots[:win.shown()] {
+		sums = append(sums, uint32(s.img.checksum()))
+	}
+	return sums
+}
+
 // maxSums bounds the checksums that an entry remembers. With more it finds them out again.
 const maxSums = 4096
 

@@ -348,7 +348,7 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	var ops []op
 	if old == nil || newEpoch {
 		en.version++
-		en.epoch = en.e.nextEpoch()
+		en.epoch = en.e.nextEpoch(next.q)
 		res.noteDenial(en)
 		en.forgetLocked()
 	} else {

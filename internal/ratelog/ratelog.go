@@ -1,4 +1,4 @@
-// Package ratelog rate-limits warnings that clients can cause at will.
+// Package ratelog rate-limits warnings that clients can cause at will, or that an outage repeats.
 package ratelog
 
 import (
@@ -21,6 +21,7 @@ type Logger struct {
 	mu         sync.Mutex // guards below
 	since      time.Time
 	seen       map[string]bool
+	lines      map[string]int // by group
 	suppressed int
 }
 
@@ -32,7 +33,7 @@ func (l *Logger) Warn(message, reason string) {
 	if l == nil {
 		return
 	}
-	if suppressed, ok := l.admit(reason); ok {
+	if suppressed, ok := l.admit(reason, reason); ok {
 		l.log.Warn(message, "reason", reason, "suppressed", suppressed)
 	}
 }
@@ -43,22 +44,25 @@ func (l *Logger) Log(level slog.Level, key, message string, args ...any) {
 	if l == nil {
 		return
 	}
-	if suppressed, ok := l.admit(key); ok {
+	if suppressed, ok := l.admit(key, key); ok {
 		l.log.Log(context.Background(), level, message, append(args, "suppressed", suppressed)...)
 	}
 }
 
-func (l *Logger) admit(reason string) (suppressed int, ok bool) {
+// admit decides whether a line is logged. A group has at most maxSubjects reasons in an interval.
+func (l *Logger) admit(reason, group string) (suppressed int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.since) >= interval {
 		l.since, l.seen = time.Now(), map[string]bool{}
+		l.lines = map[string]int{}
 	}
-	if l.seen[reason] || len(l.seen) == maxReasons {
+	if l.seen[reason] || len(l.seen) == maxReasons || l.lines[group] == maxSubjects {
 		l.suppressed++
 		return 0, false
 	}
 	l.seen[reason] = true
+	l.lines[group]++
 	suppressed, l.suppressed = l.suppressed, 0
 	return suppressed, true
 }

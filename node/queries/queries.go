@@ -116,6 +116,7 @@ type Queries struct {
 	spares       spares
 	withdrawals  atomic.Uint64 // numbers the results of [subscription.withdraw]
 	tooLarge     *ratelog.Logger
+	failures     *slog.Logger
 
 	mu     sync.RWMutex // guards below
 	guards map[string]*rules
@@ -127,6 +128,7 @@ type Queries struct {
 // New returns queries of which none is declared. It starts nothing: see [Queries.Run].
 func New(c Config) *Queries {
 	qs := &Queries{Config: c, guards: map[string]*rules{}, lists: map[source.Client]*lists{}}
+	qs.failures = ratelog.Failures(c.Logger)
 	qs.tooLarge = ratelog.New(c.Logger)
 	qs.ctx, qs.stop = context.WithCancel(context.Background())
 	qs.commits.queries = qs
@@ -311,8 +313,11 @@ func (qs *Queries) explain(name string, err error) error {
 	if errors.Is(err, live.ErrBudget) {
 		qs.tooLarge.Warn("a subscription is refused at limits.related_bytes; raise it, or add a node", fmt.Sprintf("query %q", name))
 	}
+	if errors.Is(err, live.ErrEntries) {
+		qs.failures.Warn("a subscription is refused at limits.live_queries; raise it, or add a node", "query", name)
+	}
 	if e.Err != nil && !errors.Is(e.Err, context.Canceled) { // A caller may give up.
-		qs.Logger.Error("a live query could not be served", "query", name, "error", e.Err)
+		qs.failures.Error("a live query could not be served", "query", name, "error", e.Err)
 	}
 	return e
 }
@@ -357,7 +362,7 @@ func attributes(a access.Actor) json.RawMessage {
 func (qs *Queries) failed(e *live.Entry, err error) {
 	why := qs.toldOf(err)
 	if !errors.Is(err, live.ErrRedeclared) {
-		qs.Logger.Warn("live query terminated", "query", e.Query().Definition.Name, "error", why)
+		qs.failures.Warn("live query terminated", "query", e.Query().Definition.Name, "error", why)
 	}
 	qs.Hub.Positions(Prefix+e.ID(), func(c *hub.Conn, _ hub.Position) {
 		if cl, ok := c.Handler().(source.Client); ok {

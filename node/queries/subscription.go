@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -233,7 +234,7 @@ func (s *subscription) enter(e *live.Entry, err error) {
 	case err != nil && s.readAsSpare && !s.spare.Load() && !s.ended: // It may displace others now.
 		s.read()
 		return
-	case errors.Is(err, live.ErrBudget) && s.readAsSpare: // That is no reason to warn the operator.
+	case (errors.Is(err, live.ErrBudget) || errors.Is(err, live.ErrEntries)) && s.readAsSpare: // That is no reason to warn the operator.
 		s.fail(s.queries.toldOf(err))
 		return
 	case err != nil:
@@ -349,6 +350,12 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 		if err := s.checkSize(e.SnapshotSize()); err != nil {
 			return err
 		}
+		// A snapshot of unchanged rows only refers to them. The client verifies their order by
+		// orderSum, and takes the key and a denial from the snapshot. The rows of a repeated
+		// request may be replaced before its answer arrives.
+		if since != nil && !s.said && len(have) == 0 && s.edits && s.orderSum {
+			have = s.queries.results.Unchanged(e, since.Sum)
+		}
 	}
 	s.lists.mu.Lock()
 	s.delta = delta
@@ -365,13 +372,21 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 // so there the patch is usable only if the client really is one version behind.
 func (s *subscription) deltaFrom(e *live.Entry, since wire.Since, epoch string) (live.Frame, bool) {
 	follows := func(version uint64) bool { return since.Epoch != epoch || version == since.Offset+1 }
-	if since.Epoch == withdrawnEpoch || !follows(e.Version()) {
+	if since.Epoch == withdrawnEpoch || !follows(e.Version()) || ordersDiffer(since.Epoch, epoch) {
 		return live.Frame{}, false
 	}
 	f, made := e.Delta(since.Sum)
 	// The entry may have changed while the patch was computed.
 	usable := made && epoch == e.Epoch() && follows(f.Version)
 	return f, usable && len(f.Payload) <= s.queries.MaxMessage
+}
+
+// ordersDiffer reports whether two epochs are of queries with different orders. The epochs of
+// earlier versions do not tell.
+func ordersDiffer(earlier, now string) bool {
+	_, was, tells := strings.Cut(earlier, "-")
+	_, is, _ := strings.Cut(now, "-")
+	return tells && was != is
 }
 
 // shapeOf returns the shape of an entry for a client that wants to know it.
