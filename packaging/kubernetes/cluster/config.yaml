@@ -13,4 +13,6 @@ channels:
     guard: actor.id != ""
     presence: true
     history: {size: 1000, ttl: 24h}
+# Clients move over this time, so that the other nodes and the database take them in at leisure.
+timing: {drain_window: 30s}
 log: {format: json}

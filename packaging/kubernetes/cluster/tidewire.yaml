@@ -29,6 +29,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # It covers preStop, timing.drain_window and the 4 s that a node may need after that.
+      terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
