@@ -1,16 +1,12 @@
 package tidewire
 
 import (
-	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/forwarded"
 	"github.com/tidewire/tidewire/internal/node/sse"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/node/channels"
 	"github.com/tidewire/tidewire/node/queries"
 	"github.com/tidewire/tidewire/node/rest"
@@ -21,7 +17,6 @@ import (
 // one against the other.
 func (n *Node) initRoutes() {
 	n.routes = []rest.Route{
-		rest.ForBackends(http.MethodGet, "/v1/queries/{name}", n.serveQuery(queries.HTTP.Serve), "input", "actor"),
 		rest.ForBackends(http.MethodGet, "/v1/queries/{name}/explain", n.serveQuery(queries.HTTP.Explain), "row", "input", "actor"),
 		rest.ForBackends(http.MethodGet, "/v1/row-guards/{kind}/{name}", n.serveRowGuard, "actor", "action"),
 		rest.ForBackends(http.MethodPost, "/v1/row-guards/{kind}/{name}/adopt", n.serveAdoption),
@@ -37,10 +32,13 @@ func (n *Node) initRoutes() {
 	if n.cluster != nil {
 		ofChannels.Others = n.cluster
 	}
-	n.routes = slices.Concat(
-		n.routes, n.protocols.Routes(n.acceptor), n.acceptor.DocumentRoutes(), n.admin.Routes(), n.actorRoutes(),
+	read := rest.ForBackends(http.MethodGet, "/v1/queries/{name}", n.serveQuery(queries.HTTP.Serve), "input", "actor")
+	ofApplication := slices.Concat(
+		[]rest.Route{read}, n.protocols.Routes(n.acceptor), n.acceptor.DocumentRoutes(),
 		ofChannels.Routes(), n.objectRoutes(), n.durable.Routes(), n.writes.Routes(), n.documents.Routes(n.problems),
 	)
+	// Operators and revocations reach a node in any state.
+	n.routes = slices.Concat(n.routes, n.admin.Routes(), n.actorRoutes(), n.refusedWhileDown(ofApplication))
 	byPath := map[string][]rest.Route{}
 	for _, r := range n.routes {
 		byPath[r.Path] = append(byPath[r.Path], r)
@@ -161,79 +159,4 @@ func (n *Node) serveHealth(w http.ResponseWriter, r *http.Request) {
 		n.cluster.AnswerPeer(w, r)
 	}
 	rest.Answer(w, map[string]string{"status": "ok"})
-}
-
-// serveReady is GET /readyz: the node takes clients and delivers. A message that goes through the
-// hub shows it, and one through the database's feed if there is one.
-func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
-	if n.draining.Load() || !n.running.Load() {
-		n.problems.Write(w, &wire.Error{Code: wire.CodeDraining, Message: "the node does not accept clients", Retry: wire.RetryLater})
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Second)
-	defer cancel()
-	if err := n.hub.Probe(ctx); err != nil {
-		if r.Context().Err() == nil {
-			n.log.Error("readiness probe failed", "error", err)
-		}
-		n.problems.Write(w, &wire.Error{Code: wire.CodeTimeout, Message: "a probe through the hub did not come back", Retry: wire.RetryLater})
-		return
-	}
-	blocked := n.queries != nil && n.queries.Stats().Outage && n.feedBlocked(ctx)
-	if n.queries != nil && !blocked {
-		err := n.queries.CatchUp(ctx)
-		if errors.Is(err, context.DeadlineExceeded) && (n.feedAdvances(r.Context()) || n.feedBlocked(r.Context())) {
-			err = nil
-		}
-		n.logDatabaseProbe(err)
-		if err != nil {
-			n.problems.Write(w, &wire.Error{Code: wire.CodeDatabaseUnavailable, Message: "a probe through the database's feed did not come back", Retry: wire.RetryLater})
-			return
-		}
-	}
-	if n.cluster != nil && !n.cluster.Ready() {
-		n.problems.Write(w, &wire.Error{Code: wire.CodeHistoryUnavailable, Message: "the cluster engine is unavailable", Retry: wire.RetryLater})
-		return
-	}
-	rest.Answer(w, map[string]string{"status": "ready"})
-}
-
-// logDatabaseProbe logs the first failure in a row, since balancers and other nodes ask all the
-// time.
-func (n *Node) logDatabaseProbe(err error) {
-	if errors.Is(err, context.Canceled) {
-		return
-	}
-	failedBefore := n.stale.Swap(err != nil)
-	switch {
-	case err == nil:
-		n.started.Store(true)
-	case failedBefore:
-	case n.started.Load():
-		n.log.Error("readiness probe of the database failed", "error", err)
-	default:
-		n.log.Info("the node is not ready yet: it waits for the database", "error", err)
-	}
-}
-
-// feedBlocked reports whether the database answers, but keeps the feed from beginning. No other
-// node would fare better, so this one stays ready: it serves channels, and queries by rereading.
-func (n *Node) feedBlocked(ctx context.Context) bool {
-	diagnoser, ok := feed.As[feed.Diagnoser](n.opts.Database)
-	if !ok {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, 750*time.Millisecond)
-	defer cancel()
-	obstacles, err := diagnoser.Obstacles(ctx)
-	return err == nil && len(obstacles) > 0
-}
-
-// feedAdvances reports whether a late probe is only queued behind other changes. All nodes read the
-// same changes, so a large transaction would otherwise make them all unready at once.
-func (n *Node) feedAdvances(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 750*time.Millisecond)
-	defer cancel()
-	progress, ok := feed.As[feed.Progress](n.opts.Database)
-	return ok && progress.Advancing(ctx)
 }

@@ -221,7 +221,7 @@ var accessors = []string{
 	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.SessionsOf",
 	"clients.WritesOf", "committed.ServiceOf", "exactkey.Of",
 	"exposure.GuardInputsOf", "exposure.GuardIsPublicOf", "exposure.NarrowedOf", "exposure.ResponderOf",
-	"inputs.RulesOf", "livehooks.Of",
+	"health.Of", "inputs.RulesOf", "livehooks.Of",
 	"logbatch.AppenderOf", "logs.AnnexesOf", "mutation.narrowedOf", "objectlog.LinkOf", "offered.By", "plans.Of",
 	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",
 	"timeformat.ObserverOf",

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/buildinfo"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/node/channels"
@@ -127,6 +128,10 @@ func (n *Node) initMetrics() {
 	n.initLatencies()
 	n.initWaitMetrics()
 	reg.MustRegister(n.stats.refused, n.stats.closes, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "tidewire_build_info", Help: "Always 1, with Tidewire's version as a label.",
+		ConstLabels: prometheus.Labels{"version": buildinfo.Version()},
+	}, func() float64 { return 1 }))
 	register(reg, n.hub.Stats, hubMetrics)
 	register(reg, n.Stats, nodeMetrics)
 	register(reg, n.channels.Stats, channelMetrics)

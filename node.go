@@ -28,6 +28,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/node/sse"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
+	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/node/access"
@@ -76,6 +77,7 @@ type Node struct {
 	rowGuardPoint
 	opts     Options
 	log      *slog.Logger
+	failures *slog.Logger // for what fails once for each client or request
 	hub      *hub.Hub
 	door     *access.Door
 	arriving access.Admissions
@@ -123,18 +125,19 @@ func New(opts Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{opts: opts, log: opts.Logger.With("node", opts.Name)}
+	n.failures = ratelog.Failures(n.log)
 	n.initCounters()
 	n.logRejections()
 	n.accepts = budget.NewAccepts(float64(opts.Limits.AcceptsPerSecond), float64(opts.Limits.AcceptBurst))
 	n.door = &access.Door{
 		Authenticate: n.opts.Authenticate, Backend: opts.Backend, Origins: opts.AllowedOrigins,
 		Requests: n.accepts.Twin(),
-		Timeout:  opts.CommandTimeout, Logger: n.log,
+		Timeout:  opts.CommandTimeout, Logger: n.failures,
 	}
-	n.gate = &access.Gate{Timeout: opts.CommandTimeout, Logger: n.log, Waits: budget.NewWaits(waiting)}
+	n.gate = &access.Gate{Timeout: opts.CommandTimeout, Logger: n.failures, Waits: budget.NewWaits(waiting)}
 	n.activity = activity.New(n.log, admin.OutcomeOf)
 	*activity.TrackerOf(n.gate) = n.activity
-	n.problems = &rest.Problems{Refused: n.stats.refuse, Logger: n.log}
+	n.problems = &rest.Problems{Refused: n.stats.refuse, Logger: n.failures}
 
 	n.initProtocols()
 	table := n.protocols.Dialects()
@@ -207,6 +210,7 @@ func (n *Node) initSources(table dialect.Table) {
 	if o.Cluster != nil {
 		n.cluster = n.newCluster()
 		n.fallback.Cluster = n.cluster
+		n.initHealth()
 		ofChannels.Shared, ofChannels.Nodes = o.Cluster.Store, n.cluster
 	}
 	n.channels = channels.New(ofChannels)
@@ -235,7 +239,7 @@ func (n *Node) initSources(table dialect.Table) {
 		},
 		HeartbeatInterval: o.HeartbeatInterval, HelloTimeout: o.HelloTimeout, IdleTimeout: o.IdleTimeout,
 		CommandTimeout: o.CommandTimeout, ReauthorizeInterval: o.ReauthorizeInterval,
-		Name: o.Name, Build: o.Build, Logger: n.log, Refused: n.stats.refuse, Closed: n.stats.closed,
+		Name: o.Name, Build: o.Build, Logger: n.failures, Refused: n.stats.refuse, Closed: n.stats.closed,
 		Moves:       o.Cluster != nil,
 		Fingerprint: n.fingerprint,
 		Cookies:     o.Cookies,
@@ -275,7 +279,7 @@ func (n *Node) initObjects() error {
 		nodes = n.cluster
 	}
 	n.objects = objects.New(objects.Config{
-		Host: host, Door: n.door, Gate: n.gate, Admissions: &n.arriving, Problems: n.problems, Logger: n.log,
+		Host: host, Door: n.door, Gate: n.gate, Admissions: &n.arriving, Problems: n.problems, Logger: n.failures,
 		Waits: n.opts.Limits.ObjectWaits, WaitsPerClient: n.opts.Limits.ObjectWaitsPerClient,
 		Writes:       budget.NewClients(n.opts.Limits.FramesPerSecond, n.opts.Limits.FrameBurst),
 		Offices:      n.accepts.Twin(),

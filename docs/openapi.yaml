@@ -1339,6 +1339,7 @@ paths:
                         name: {type: string}
                         address: {type: string}
                         build: {type: string}
+                        version: {type: string, description: "Tidewire's."}
                         since: {type: string, format: date-time}
                         seen: {type: string, format: date-time}
         default: {$ref: "#/components/responses/Problem"}
@@ -1623,6 +1624,7 @@ components:
       properties:
         name: {type: string}
         build: {type: string}
+        version: {type: string, description: "Tidewire's."}
         reachable: {type: boolean}
         connections: {type: integer}
         channels: {type: integer}

@@ -43,7 +43,7 @@ func (e *Engine) auditCells(ctx context.Context, most int, next func() *nest.Aud
 		}
 		draft, err := e.readAudit(ctx, a)
 		if err != nil && ctx.Err() == nil {
-			e.log.Warn("auditing includes failed; they are audited later", "error", err)
+			e.failures.Warn("auditing includes failed; they are audited later", "error", err)
 		}
 		for where, cells := range e.endAudit(a, c, draft) {
 			e.log.Warn("an include differed from the database, and is read again", "query", where.Query, "include", where.Include, "parents", cells)

@@ -62,7 +62,7 @@ func (e *Engine) runChecks(ctx context.Context) {
 		described, cancel := e.prefetch(ctx, tables)
 		for _, t := range tables {
 			if err := e.check(described, t); err != nil && ctx.Err() == nil {
-				e.log.Warn("reading a table's schema failed; its live queries are paused", "table", t.name, "error", err)
+				e.failures.Warn("reading a table's schema failed; its live queries are paused", "table", t.name, "error", err)
 				c.mu.Lock()
 				c.tables[t] = true
 				c.mu.Unlock()

@@ -211,7 +211,7 @@ func (r *reads) finish(rd *reading, err error) {
 		en.read.duty.failedUntil = e.now() + int64(e.opts.Retry)
 		r.requestLocked(en, en.read.duty.failedUntil)
 		en.mu.Unlock()
-		e.log.Warn("rereading a live query failed; subscribers keep the last result", "query", en.ident.t.def.Name, "error", err)
+		e.failures.Warn("rereading a live query failed; subscribers keep the last result", "query", en.ident.t.def.Name, "error", err)
 		if errors.Is(err, ErrRows) || rd.failsOnData() {
 			e.fail(en, err)
 		}

@@ -213,7 +213,7 @@ func (r *reads) evaluate(ctx context.Context, all []*reading) {
 			continue
 		}
 		if now := e.now(); ev.answer == len(answers) && ctx.Err() == nil && rd.plan.evaluateAt.Swap(now+int64(evaluatePause)) <= now {
-			e.log.Warn("evaluating changed rows failed; reading whole results instead", "query", rd.plan.t.def.Name, "for", evaluatePause, "error", err)
+			e.failures.Warn("evaluating changed rows failed; reading whole results instead", "query", rd.plan.t.def.Name, "for", evaluatePause, "error", err)
 		}
 		r.finish(rd, errOthers)
 	}

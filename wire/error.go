@@ -104,7 +104,7 @@ var codes = []CodeInfo{
 	{CodeHandshakeInvalid, http.StatusBadRequest, "The request is not a valid WebSocket upgrade.", "Use a WebSocket client (RFC 6455) over HTTP/1.1.", false},
 	{CodeConnectionLimit, http.StatusServiceUnavailable, "The node has reached its connection limit.", "Retry after the delay, on another node if possible.", true},
 	{CodeAcceptBudget, http.StatusServiceUnavailable, "The rate limit for new connections or invalid credentials was exceeded.", "Retry after the delay, which already includes jitter.", true},
-	{CodeDraining, http.StatusServiceUnavailable, "The node is shutting down, or a reload has changed the channel.", "Retry after the delay, on another node if possible.", true},
+	{CodeDraining, http.StatusServiceUnavailable, "The node is shutting down or not ready, or a reload has changed the channel.", "Retry after the delay, on another node if possible.", true},
 	{CodeAPIKeyRequired, http.StatusUnauthorized, "The API key is missing or invalid.", "Send Authorization: Bearer KEY with one of the server's backend keys.", false},
 	{CodeNotFound, http.StatusNotFound, "The path does not exist.", "See docs/openapi.yaml for the paths.", false},
 	{CodeMethodNotAllowed, http.StatusMethodNotAllowed, "The path does not support this method.", "Use a method from the Allow header.", false},

@@ -50,7 +50,7 @@ func NewAuthorizer(o Options, log *slog.Logger) (*Authorizer, error) {
 	return &Authorizer{
 		connects: &queue{caller: caller, life: life},
 		others:   &queue{caller: caller, life: life},
-		cache:    newCache(), log: ratelog.New(log), stop: stop,
+		cache:    newCache(), log: ratelog.New(ratelog.Failures(log)), stop: stop,
 	}, nil
 }
 

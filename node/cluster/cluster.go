@@ -27,7 +27,7 @@
 // # Without the store
 //
 // A node that the store does not hear is not ready, and keeps its clients: the other nodes may be
-// no better off. After half a minute it asks them, and sends its clients away if one is ready.
+// no better off. It asks them, and sends its clients away once one has been ready for ten seconds.
 //
 // # Bounds
 //
@@ -48,8 +48,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/attach"
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/barrier"
+	"github.com/tidewire/tidewire/internal/buildinfo"
+	"github.com/tidewire/tidewire/internal/node/health"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -62,8 +65,6 @@ const (
 	silence  = 10 * time.Second
 	patience = 3 * time.Second // of one beat with the store
 	retry    = 250 * time.Millisecond
-	// moveAfter is how long clients stay on a node without the store while another node is ready.
-	moveAfter = 30 * time.Second
 )
 
 var kept = stream.Retention{Count: 4096, Age: time.Hour}
@@ -75,6 +76,8 @@ type Node struct {
 	// Address is where other nodes reach it. Empty means that they do not.
 	Address string `json:"address,omitempty"`
 	Build   string `json:"build,omitempty"`
+	// Version is Tidewire's. Earlier versions do not tell theirs.
+	Version string `json:"version,omitempty"`
 	// Since and Seen are when it was first and last heard of, by the clock of the store.
 	Since time.Time `json:"since"`
 	Seen  time.Time `json:"seen"`
@@ -129,14 +132,17 @@ type Config struct {
 	Lost func()
 }
 
+type healthPoint = attach.Point[health.Monitor]
+
 // Cluster is a node's view of all nodes. Its methods may be called from any goroutine.
 type Cluster struct {
 	Config
+	//lint:ignore U1000 health.Of reaches it.
+	healthPoint
 	back  chan struct{} // has an element when an entry about this node has come back
 	there chan struct{} // closed when the node is one of the nodes for the first time
 	aside atomic.Bool   // see Among
 	empty atomic.Bool   // see Vacate
-	moved time.Time     // when clients were last sent to other nodes; owned by Run
 	http  http.Client   // for requests to other nodes
 
 	mu         sync.Mutex // guards below
@@ -166,6 +172,7 @@ type entry struct {
 	Lease   bool   `json:"lease,omitempty"` // the node waits for leases: see lease.go
 	Address string `json:"address,omitempty"`
 	Build   string `json:"build,omitempty"`
+	Version string `json:"version,omitempty"`
 	Aside   bool   `json:"aside,omitempty"` // see Among
 	Empty   bool   `json:"empty,omitempty"` // see Vacate
 }
@@ -185,6 +192,11 @@ func New(c Config) *Cluster {
 	cl.needed = c.Barrier.Request()
 	cl.lost = time.AfterFunc(hold, c.Lost)
 	cl.lost.Stop() // until the node is there
+	monitor := health.Of(cl)
+	monitor.Check = cl.check
+	monitor.OthersReady = cl.othersReady
+	monitor.SendAway = c.Spread
+	monitor.Logger = c.Logger
 	return cl
 }
 
@@ -258,7 +270,10 @@ func (c *Cluster) Among(ctx context.Context, n int) bool {
 
 // here is what the node says to be there.
 func (c *Cluster) here() entry {
-	return entry{Type: "here", Node: c.Name(), Lease: true, Address: c.Address, Build: c.Build, Aside: c.aside.Load(), Empty: c.empty.Load()}
+	return entry{
+		Type: "here", Node: c.Name(), Lease: true, Address: c.Address, Build: c.Build, Version: buildinfo.Version(),
+		Aside: c.aside.Load(), Empty: c.empty.Load(),
+	}
 }
 
 // standing returns how many older nodes do not stand aside.
@@ -341,6 +356,7 @@ func (c *Cluster) Run(ctx context.Context) {
 	defer tasks.Wait()
 	tasks.Go(func() { c.follow(ctx) })
 	tasks.Go(func() { c.followOrders(ctx, &tasks) })
+	tasks.Go(func() { health.Of(c).Run(ctx) })
 	tick := time.NewTicker(beat)
 	defer tick.Stop()
 	for name := c.Name(); ; {
@@ -360,7 +376,6 @@ func (c *Cluster) Run(ctx context.Context) {
 				c.Barrier.Request() // Notifications of orders may have been lost.
 			case <-tick.C:
 				c.part()
-				c.moveAway(ctx)
 				waiting = false
 			case <-ctx.Done():
 				last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
@@ -430,15 +445,12 @@ func (c *Cluster) bury(ctx context.Context) {
 	}
 }
 
-// moveAway sends the clients away if the store has been away for long and another node is ready.
-// Those that come back are sent away again.
-func (c *Cluster) moveAway(ctx context.Context) {
-	if c.Away() < moveAfter || time.Since(c.moved) < moveAfter || !c.othersReady(ctx) {
-		return
+// check returns an error unless the node is [Cluster.Ready].
+func (c *Cluster) check(context.Context) error {
+	if c.Ready() {
+		return nil
 	}
-	c.moved = time.Now()
-	c.Logger.Warn("cluster engine unreachable from this node; moving clients to other nodes")
-	c.Spread()
+	return &wire.Error{Code: wire.CodeHistoryUnavailable, Message: "the cluster engine is unavailable", Retry: wire.RetryLater}
 }
 
 // othersReady reports whether another node is ready. It asks all at once, so a silent one takes no
@@ -543,7 +555,7 @@ func (c *Cluster) heard(e stream.Entry) {
 	n, changed, back := c.nodes[said.Node], false, false
 	switch {
 	case said.Type == "here" && n == nil:
-		n = &Node{Name: said.Node, Address: said.Address, Build: said.Build, Since: e.Time, waits: said.Lease}
+		n = &Node{Name: said.Node, Address: said.Address, Build: said.Build, Version: said.Version, Since: e.Time, waits: said.Lease}
 		c.nodes[said.Node] = n
 		if !n.waits {
 			c.Barrier.EndLease()
@@ -598,7 +610,7 @@ func (c *Cluster) heard(e stream.Entry) {
 		c.Forgotten()
 	}
 	if changed {
-		c.Logger.Info("cluster membership changed", "node", said.Node, "is", said.Type)
+		c.Logger.Info("cluster membership changed", "member", said.Node, "is", said.Type)
 		c.Changed()
 	}
 }

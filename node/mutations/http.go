@@ -16,6 +16,7 @@ import (
 	"github.com/tidewire/tidewire/internal/nested"
 	"github.com/tidewire/tidewire/internal/node/browser"
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/health"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/rest"
@@ -105,7 +106,7 @@ func (ms *Mutations) serve(handle handler) http.HandlerFunc {
 			err = wire.Errorf(wire.CodeIdentityChanged, "the write was made with other claims than the token has")
 		}
 		if err == nil {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), ms.Timeout)
+			ctx, cancel := health.Detach(r.Context(), ms.Timeout)
 			defer cancel()
 			// The server's own limit counts from the request. A server that cannot do it has none.
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(ms.Timeout + ms.WriteTimeout))

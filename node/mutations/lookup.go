@@ -3,7 +3,6 @@ package mutations
 import (
 	"context"
 	"encoding/json"
-	"log/slog"
 	"regexp"
 	"strings"
 
@@ -59,7 +58,7 @@ func (ms *Mutations) lookUp(ctx context.Context, cl source.Client, data []byte, 
 		// The response to a batch has about maxResults bytes, and then one more answer.
 		answers, err := store.FindAnswers(lanes.Repeatable(ctx), ms.Database, actor.ID, keys, 2*maxResults)
 		if err != nil {
-			ms.failures.Log(slog.LevelWarn, "lookup", "looking up idempotency keys failed", "error", err)
+			ms.failures.Warn("looking up idempotency keys failed", "error", err)
 			return nil, &wire.Error{Code: wire.CodeDatabaseUnavailable, Message: "the writes cannot be looked up now", Retry: wire.Spread(wire.RetryLater), Err: err}
 		}
 		for key, answer := range answers {

@@ -124,7 +124,7 @@ type Mutations struct {
 	Latency  *latency.Histogram
 	running  places
 	lookups  places // apart from running, whose places may all wait for a lock
-	failures *ratelog.Logger
+	failures *slog.Logger
 	// permissions is nil without a database.
 	permissions *write.Permissions
 
@@ -185,7 +185,7 @@ func (d *declared) prepare(ctx context.Context) error {
 
 // New returns mutations of which none is declared.
 func New(c Config) *Mutations {
-	ms := &Mutations{Config: c, failures: ratelog.New(c.Logger), byName: map[string]*declared{}}
+	ms := &Mutations{Config: c, failures: ratelog.Failures(c.Logger), byName: map[string]*declared{}}
 	ms.shown = &ms.Exposure
 	clients.WritesOf(ms).RunAs = ms.runAs
 	if c.Database != nil {
@@ -363,12 +363,15 @@ func (ms *Mutations) count(c *mutation.Call, a mutation.Answer, err error) error
 			ms.logFailure(c, wire.CodeTimeout, err)
 			return &wire.Error{Code: wire.CodeTimeout, Message: "the database timed out: the write may or may not have been applied", Retry: wire.Spread(wire.RetryLater), Err: err}
 		}
+		if !errors.As(err, &known) && errors.Is(err, context.Canceled) { // The node stands down.
+			return &wire.Error{Code: wire.CodeDatabaseUnavailable, Message: "the write was interrupted, and may or may not have been applied", Retry: wire.Spread(wire.RetryLater), Err: err}
+		}
 		if errors.Is(err, query.ErrDefinition) || errors.Is(err, feed.ErrNoTable) {
-			ms.Logger.Error("mutation no longer matches its table's schema", "error", err)
+			ms.failures.Error("mutation no longer matches its table's schema", "error", err)
 			return wire.Errorf(wire.CodeMutationUnknown, "the mutation does not match its table's schema; a deployment may fix that")
 		}
 		if errors.Is(err, feed.ErrTableUnfit) { // An operator can repair that, so clients keep the write.
-			ms.Logger.Error("a mutation's table cannot be followed", "error", err)
+			ms.failures.Error("a mutation's table cannot be followed", "error", err)
 			return &wire.Error{Code: wire.CodeDatabaseUnavailable, Message: "the table is not available", Retry: wire.Spread(wire.RetryLater)}
 		}
 		if known != nil && known.Err != nil {
@@ -380,7 +383,7 @@ func (ms *Mutations) count(c *mutation.Call, a mutation.Answer, err error) error
 
 // logFailure is rate-limited, because clients retry for as long as the cause lasts.
 func (ms *Mutations) logFailure(c *mutation.Call, code wire.Code, cause error) {
-	ms.failures.Log(slog.LevelError, c.Name+" "+string(code), "mutation failed", "mutation", c.Name, "actor", c.Actor.ID, "code", code, "error", cause)
+	ms.failures.Error("mutation failed", "mutation", c.Name, "actor", c.Actor.ID, "code", code, "error", cause)
 }
 
 // Of the keys that are too old, forgetEvery deletes at most forgetKeys at once.

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/buildinfo"
 	"github.com/tidewire/tidewire/internal/node/committed"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
@@ -12,6 +13,7 @@ import (
 type Node struct {
 	Name        string   `json:"name"`
 	Build       string   `json:"build,omitempty"`
+	Version     string   `json:"version,omitempty"`
 	Reachable   bool     `json:"reachable"`
 	Connections int      `json:"connections"`
 	Channels    int      `json:"channels"`
@@ -28,6 +30,7 @@ type Node struct {
 func (a *API) listNodes(r *http.Request) (any, error) {
 	stats := a.Sessions.Hub.Stats()
 	local := Node{Name: a.node(), Build: a.Sessions.Build, Reachable: true, Connections: stats.Conns, Channels: stats.Channels}
+	local.Version = buildinfo.Version()
 	local.Transports = a.Sessions.CountByProtocol()
 	if a.Queries != nil {
 		local.Results, local.LagMs = a.Queries.Stats().Entries, new(milliseconds(a.Queries.Lag()))
@@ -41,7 +44,7 @@ func (a *API) listNodes(r *http.Request) (any, error) {
 	l := gather(a, r, []Node{local})
 	if l.Partial {
 		for _, n := range slices.Concat(a.Cluster.Nodes(), a.Cluster.Absent()) {
-			l.Items = append(l.Items, Node{Name: n.Name, Build: n.Build})
+			l.Items = append(l.Items, Node{Name: n.Name, Build: n.Build, Version: n.Version})
 		}
 	}
 	l.Items = merge(l.Items, func(n Node) string { return n.Name }, func(*Node, Node) {})

@@ -128,7 +128,7 @@ type Stats struct {
 
 // New returns streams of which none is declared.
 func New(c Config) *Streams {
-	s := &Streams{Config: c, rules: access.NewRules[*declared]("stream", c.Logger), log: ratelog.New(c.Logger)}
+	s := &Streams{Config: c, rules: access.NewRules[*declared]("stream", c.Logger), log: ratelog.New(ratelog.Failures(c.Logger))}
 	s.Rows.RuleOf = func(name string) *rowguard.Rule { return s.find(name).subject.Row }
 	s.Rows.Keeper = &keyreuse.Keeper{Find: s.findRetained, Store: c.Store, Prefix: logs.StreamPrefix}
 	s.declarations, s.replaced = context.WithCancel(context.Background())

@@ -63,7 +63,7 @@ type Requests struct {
 
 // New returns the requests of a node.
 func New(c Config) *Requests {
-	rs := &Requests{cfg: c, log: ratelog.New(c.Logger), arrivals: clients.NewArrivals(c.Admissions), waiters: map[*Waiter]struct{}{}}
+	rs := &Requests{cfg: c, log: ratelog.New(ratelog.Failures(c.Logger)), arrivals: clients.NewArrivals(c.Admissions), waiters: map[*Waiter]struct{}{}}
 	rs.running, rs.stop = context.WithCancel(context.Background())
 	return rs
 }
