@@ -91,7 +91,7 @@ func (c *crowd) add(tb testing.TB, p *plan, input string, i int) *Entry {
 	c.e.entries[id], c.e.ids[en.id] = en, en
 	c.t.insertLocked(en)
 	en.win, en.fence, en.version = newWindow(p.q, nil, true, nil), never{}, 1
-	en.epoch = c.e.nextEpoch()
+	en.epoch = c.e.nextEpoch(&query.Query{})
 	return en
 }
 

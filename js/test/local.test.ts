@@ -253,7 +253,7 @@ describe('what a page writes', () => {
     world.socket.answersHeartbeats = true
     const write = client.mutate(edit({ id: 1, title: 'x' }))
     for (const [status, code] of [[404, 'NOT_FOUND'], [405, 'METHOD_NOT_ALLOWED']] as const) {
-      await vi.advanceTimersByTimeAsync(30_000)
+      await nextRequest(backend)
       backend.requests.shift()?.answer(Response.json({ code }, { status }))
     }
     await nextRequest(backend)

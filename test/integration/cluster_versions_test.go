@@ -103,6 +103,8 @@ func TestNodesWriteWhatOlderOnesRead(t *testing.T) {
 	text := strings.Join(store.lines, "\n") + "\n"
 	text = regexp.MustCompile(`old-\w{8}`).ReplaceAllString(text, "old-1")
 	text = regexp.MustCompile(`s-\w{16}`).ReplaceAllString(text, "s-1")
+	// The version differs by build. Older nodes do not write it, and ignore it.
+	text = regexp.MustCompile(`,"version":"[^"]+"`).ReplaceAllString(text, "")
 	testenv.Written(t, "testdata/cluster.txt", []byte(text), *update)
 }
 

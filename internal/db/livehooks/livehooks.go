@@ -58,8 +58,8 @@ type Results[E any] struct {
 	// Totals returns the member origin.totals of the protocol, or nil if a client can predict none
 	// of the query's values.
 	Totals func(result E) json.RawMessage
-	// Unchanged returns the short checksums of a result's rows, in their order, if the rows have the
-	// checksum sum. Otherwise it returns nil.
+	// Unchanged returns the short checksums of a result's rows, in their order, if the rows have
+	// the checksum sum. Otherwise it returns nil.
 	Unchanged func(result E, sum string) []uint32
 }
 

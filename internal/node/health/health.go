@@ -36,8 +36,8 @@ type Monitor struct {
 	Check func(context.Context) error
 	// OthersReady reports whether another node is ready.
 	OthersReady func(context.Context) bool
-	// SendAway has all clients connect again. It is repeated while the node is down, for the clients
-	// that were being admitted.
+	// SendAway has all clients connect again. It is repeated while the node is down, for the
+	// clients that were being admitted.
 	SendAway func()
 	Logger   *slog.Logger
 
