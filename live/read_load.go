@@ -147,6 +147,7 @@ func (r *reads) page(ctx context.Context, s feed.Snapshot, q *question, paged fu
 
 func (q *question) selectPage(ctx context.Context, s feed.Snapshot) error {
 	rd := q.readings[0]
+	ctx = batch.Alone(ctx, rd.bound.Query)
 	if rd.screened {
 		return q.selectScreened(ctx, s)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/batch"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -85,7 +86,7 @@ func (r *reads) loadRefills(ctx context.Context, all []*reading) error {
 	return e.opts.Database.Read(ctx, func(s feed.Snapshot) error {
 		for _, rd := range all {
 			f := rd.refill
-			err := rowstream.Select(ctx, s, selectOf(rd.bound, f.limit, f.after), budget.Collect(&f.rows))
+			err := rowstream.Select(batch.Alone(ctx, rd.bound.Query), s, selectOf(rd.bound, f.limit, f.after), budget.Collect(&f.rows))
 			e.stats.selects.Add(1)
 			e.stats.rowsRead.Add(uint64(len(f.rows)))
 			if err != nil {

@@ -32,10 +32,8 @@ type groupTotals struct {
 }
 
 // load reads the groups together with their counters, in the place of the query's own statement.
+// They come before the inner rows, because they show whether their source is too large to keep.
 func (aggregated) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) error {
-	if err := r.loadInner(ctx, s, b); err != nil {
-		return err
-	}
 	q := b.plan().q
 	aggregation := q.Aggregation()
 	bounds := make([]*query.Bound, len(b.questions))
@@ -62,6 +60,12 @@ func (aggregated) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBa
 	r.e.stats.selects.Add(uint64(statements))
 	if err != nil {
 		return failTogether(b.readings(), err)
+	}
+	for _, rd := range b.readings() {
+		rd.tracker.SourceRows = rd.res.totals.Rows()
+	}
+	if err := r.loadInner(ctx, s, b); err != nil {
+		return err
 	}
 	for _, question := range b.questions {
 		r.endPage(question, s.Fence(), func(rd *reading) { rd.done = true })

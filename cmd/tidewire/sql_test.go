@@ -110,3 +110,39 @@ func TestDoctorAdvisesOnCollationAndIdentityAndChangesNothing(t *testing.T) {
 		t.Errorf("with a generated column:\n%s", out)
 	}
 }
+
+// The index of old rows would hold the key and the organization of a million deals, but not the
+// columns that users may filter by.
+func TestDoctorAndTheStartNameWhatADataTableLacks(t *testing.T) {
+	t.Parallel()
+	const deals = `
+entities: [{name: deal, from: deals, visible: "TRUE"}]
+queries:
+  - {name: page, entity: deal, where: org = $org, filter: [title], sort: [due NULLS LAST], limit: 50, guard: public}
+  - {name: total, entity: deal, where: org = $org, filter: [due, title], values: {n: count(*)}, guard: public}
+`
+	const identity = `ALTER TABLE "public"."deals" REPLICA IDENTITY FULL`
+	db := newAppDB(t, testenv.Postgres(t), `CREATE TABLE deals (id integer PRIMARY KEY, org integer, due date, title text) WITH (autovacuum_enabled = off);
+		INSERT INTO deals SELECT i, i % 200, date '2027-01-01' + i % 7, 'a' FROM generate_series(1, 2000) i; ANALYZE deals`)
+	file := writeConfig(t, db.config(deals))
+	if out, _, err := tw(t, nil, "doctor", "--verbose", "-c", file); err != nil || strings.Contains(out, "IDENTITY") || strings.Contains(out, "trgm") {
+		t.Errorf("with a small table: %v\n%s", err, out)
+	}
+
+	db.super("UPDATE pg_class SET reltuples = 1e6 WHERE oid = 'deals'::regclass")
+	s := serve(t, db.config(deals), nil)
+	testenv.Eventually(t, "a warning at the start", func() bool { return strings.Contains(s.stderr.String(), "REPLICA IDENTITY FULL") })
+	db.want("SELECT relreplident FROM pg_class WHERE oid = 'deals'::regclass", "d")
+	out, _, err := tw(t, nil, "doctor", "-c", file)
+	wantParts(t, out, err, identity, `("org", "due", "id")`, `("org", "due" DESC NULLS LAST, "id")`)
+	out, _, err = tw(t, nil, "doctor", "--verbose", "-c", file)
+	wantParts(t, out, err, "CREATE EXTENSION IF NOT EXISTS pg_trgm; ", `USING gin ("title" gin_trgm_ops)`)
+
+	for _, fix := range regexp.MustCompile(`(CREATE|ALTER) [^;\n]*`).FindAllString(out, -1) {
+		db.super(fix)
+	}
+	db.super("UPDATE pg_class SET reltuples = 1e6 WHERE oid = 'deals'::regclass") // A new index has corrected it.
+	if out, _, err = tw(t, nil, "doctor", "--verbose", "-c", file); err != nil || strings.Contains(out, "INDEX") || strings.Contains(out, "IDENTITY") {
+		t.Errorf("after the fixes: %v\n%s", err, out)
+	}
+}

@@ -73,6 +73,7 @@ func (c *compiler) compileDerived() (err error) {
 	plans.Of(q).WholeAsRole = plans.Of(inner.q).WholeAsRole
 	plans.Of(q).Pins = plans.Of(inner.q).Pins
 	plans.Of(q).Missed = plans.Of(inner.q).Missed
+	plans.Of(q).Unprepared = true
 	q.where, def.Columns = conjunction(nil), nil
 	if err := c.project(); err != nil {
 		return err

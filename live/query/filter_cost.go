@@ -10,12 +10,24 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
+// offeredSort describes a name of [Definition.Sort] to clients, by its ascending order.
+type offeredSort struct {
+	*Ordering
+	NullsLast bool `json:"nullsLast,omitempty"`
+}
+
+// orderFor returns the whole order of a sort by one column.
+func (q *Query) orderFor(by sortColumn, descending bool) []row.OrderKey {
+	_, key := by.in(descending)
+	return totalOrder(q.Table, []row.OrderKey{key})
+}
+
 // choices implements [plans.Query.Choices].
 func (s splitter) choices() offered.Choices {
 	q := s.whole
 	sorts := map[string]any{}
 	for name, by := range q.offer.sort {
-		sorts[name] = q.ordering(totalOrder(q.Table, []row.OrderKey{by.key}))
+		sorts[name] = offeredSort{q.ordering(q.orderFor(by, false)), by.nullsLast}
 	}
 	return offered.Choices{Columns: q.filterColumns(), Sorts: sorts, Rereads: s.rereadChoices}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,6 +20,7 @@ type offer struct {
 
 // filterable is what a filter may test of the rows of one table, by name.
 type filterable struct {
+	table    *row.Table // nil without columns
 	columns  map[string]filterColumn
 	includes map[string]*relatedRows
 }
@@ -35,8 +37,27 @@ type filterColumn struct {
 }
 
 type sortColumn struct {
-	key row.OrderKey // ascending
-	sql string       // names it in an order
+	key       row.OrderKey // ascending
+	sql       string       // names it in an order
+	nullsLast bool         // NULL comes last in both directions
+}
+
+// nullsLastSuffix matches the end of a name in [Definition.Sort] that keeps NULL last.
+var nullsLastSuffix = regexp.MustCompile(`(?i)\s+nulls\s+last$`)
+
+// in returns the column as an item of an order in one direction, and as its key.
+func (by sortColumn) in(descending bool) (sql string, key row.OrderKey) {
+	sql, key = by.sql, by.key
+	if descending {
+		sql += " DESC"
+		key.Desc = true
+		key.NullsFirst = !key.NullsFirst
+	}
+	if by.nullsLast {
+		sql += " NULLS LAST"
+		key.NullsFirst = false
+	}
+	return sql, key
 }
 
 // planOffer checks the names of Filter and Sort. A filter tests the rows of a table, of which
@@ -120,12 +141,14 @@ func (c *compiler) offerColumn(to *filterable, entity string, t *row.Table, show
 	if err := checkComparable(column); err != nil {
 		return err
 	}
+	to.table = t
 	to.columns = with(to.columns, name, filterColumn{column, qualifier + sqltext.Quote(name)})
 	return nil
 }
 
 // offerSort lets clients sort by a name, unless the actor's role lacks its column.
-func (c *compiler) offerSort(name string) error {
+func (c *compiler) offerSort(listed string) error {
+	name := nullsLastSuffix.ReplaceAllString(listed, "")
 	if strings.HasPrefix(name, "-") {
 		return errors.New("list the name alone: clients add the - to descend")
 	}
@@ -156,7 +179,7 @@ func (c *compiler) offerSort(name string) error {
 	if err := checkComparable(q.terms[key.Column].Column); err != nil {
 		return err
 	}
-	q.offer.sort = with(q.offer.sort, name, sortColumn{key, sql})
+	q.offer.sort = with(q.offer.sort, name, sortColumn{key: key, sql: sql, nullsLast: name != listed})
 	return nil
 }
 

@@ -40,13 +40,9 @@ func (q *Query) takeSort(given values) (text string, keys []row.OrderKey, err er
 		if slices.ContainsFunc(keys, func(k row.OrderKey) bool { return k.Column == by.key.Column }) {
 			return "", nil, fmt.Errorf("sort[%d]: %s is named twice", i, name)
 		}
-		if descends {
-			by.sql += " DESC"
-			by.key.Desc = true
-			by.key.NullsFirst = !by.key.NullsFirst
-		}
-		items = append(items, by.sql)
-		keys = append(keys, by.key)
+		item, key := by.in(descends)
+		items = append(items, item)
+		keys = append(keys, key)
 	}
 	return strings.Join(items, ", "), totalOrder(q.Table, keys), nil
 }

@@ -29,7 +29,12 @@ type filterVectors struct {
 
 type filterTemplate struct {
 	Filter map[string]query.PredicateColumn
-	Sort   map[string]*query.Ordering
+	Sort   map[string]filterSort
+}
+
+type filterSort struct {
+	query.Ordering
+	NullsLast bool
 }
 
 func filterVectorTable(engine row.Engine) *row.Table {
@@ -105,14 +110,15 @@ func TestFiltersAndSortsOfTheSharedVectors(t *testing.T) {
 		q, err := query.Compile(query.Definition{
 			Name: "issues", Entity: "issue",
 			Filter: []string{"state", "priority", "due", "title", "done"},
-			Sort:   []string{"id", "state", "priority", "due"},
+			Sort:   []string{"id", "state", "priority", "due NULLS LAST"},
 		}, tab)
 		if err != nil {
 			t.Fatal(err)
 		}
-		template := filterTemplate{Filter: map[string]query.PredicateColumn{}, Sort: map[string]*query.Ordering{}}
-		for name, order := range offered.By(q).Sorts {
-			template.Sort[name] = order.(*query.Ordering)
+		template := filterTemplate{Filter: map[string]query.PredicateColumn{}}
+		sorts, _ := json.Marshal(offered.By(q).Sorts)
+		if err := json.Unmarshal(sorts, &template.Sort); err != nil {
+			t.Fatal(err)
 		}
 		for _, c := range offered.By(q).Columns {
 			template.Filter[c.Column.Name] = c.Described.(query.PredicateColumn)

@@ -19,6 +19,7 @@ func (q *Query) lookups(include string, totaled bool) (all []sqlinfo.Lookup) {
 			continue
 		}
 		l := sqlinfo.Lookup{Table: w.Query.Table, For: cmp.Or(include, "watched"), Reads: w.Query.Reads, Watched: true}
+		l.Filtered = q.offer.filter.columnsIn(l.Table)
 		if all = append(all, w.Query.branches(l)...); w.source.compared != nil {
 			all = append(all, sqlinfo.Lookup{Table: l.Table, For: "sql", Reads: l.Reads, Equal: distinct(w.source.compared)})
 		}
@@ -30,8 +31,9 @@ func (q *Query) lookups(include string, totaled bool) (all []sqlinfo.Lookup) {
 	if q.route != nil {
 		filter = q.route.Query
 	}
-	readIn := func(order []row.OrderKey, purpose string) {
-		l := sqlinfo.Lookup{Table: q.Table, For: purpose, Reads: q.Reads, Totaled: totaled}
+	readIn := func(order []row.OrderKey, purpose string, chosen bool) {
+		l := sqlinfo.Lookup{Table: q.Table, For: purpose, Reads: q.Reads, Totaled: totaled, Chosen: chosen}
+		l.Filtered = q.offer.filter.columnsIn(q.Table)
 		if q.Definition.Limit > 0 && !q.sortsByTerm(order) {
 			l.Order = order
 		}
@@ -39,18 +41,36 @@ func (q *Query) lookups(include string, totaled bool) (all []sqlinfo.Lookup) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.orders)) {
 		if name == "" {
-			readIn(q.orders[name], cmp.Or(include, "rows"))
+			readIn(q.orders[name], cmp.Or(include, "rows"), false)
 		} else {
-			readIn(q.orders[name], "order "+name)
+			readIn(q.orders[name], "order "+name, false)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.offer.sort)) {
-		readIn(totalOrder(q.Table, []row.OrderKey{q.offer.sort[name].key}), "sort "+name)
+		readIn(q.orderFor(q.offer.sort[name], false), "sort "+name, true)
+		readIn(q.orderFor(q.offer.sort[name], true), "sort -"+name, true)
 	}
 	for _, n := range q.Nested {
 		all = append(all, n.Query.lookups("include "+n.Name, n.Kind == "count" || n.Kind == "sum")...)
 	}
 	return all
+}
+
+// columnsIn returns the columns of a table that a filter may test. f may be nil.
+func (f *filterable) columnsIn(t *row.Table) (columns []int) {
+	if f == nil {
+		return nil
+	}
+	for _, related := range f.includes {
+		columns = append(columns, related.columnsIn(t)...)
+	}
+	for name := range f.columns {
+		if f.table.Name == t.Name {
+			columns = append(columns, t.Column(name))
+		}
+	}
+	slices.Sort(columns)
+	return columns
 }
 
 func (q *Query) branches(base sqlinfo.Lookup) (all []sqlinfo.Lookup) {

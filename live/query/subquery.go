@@ -24,7 +24,7 @@ type subquery struct {
 	described []InnerRows    // what clients are told of it, or nil
 	// fromOutside means that an admission reads it for one outer row at a time.
 	fromOutside bool
-	// correlated means that a read of the first rows does so too: see [compiler.keepCorrelated].
+	// correlated means that a read of a list does so too: see [compiler.keepCorrelated].
 	correlated bool
 
 	// These are set for a scalar subquery: see [writer.timedLeaf].
@@ -268,7 +268,7 @@ func (w *writer) looksUp(n *node) bool {
 	}
 	pinsLink := func(where *node) bool { return pinned(where, link.col, true) }
 	return w.single || pinsLink(q.where) || slices.ContainsFunc(w.enclosing, pinsLink) ||
-		len(q.Table.Key) > 0 && !slices.ContainsFunc(q.Table.Key, func(k int) bool { return !pinned(q.where, k, true) })
+		len(q.Table.Key) > 0 && q.isKeyed()
 }
 
 func (w *writer) subquery(sub *subquery) {

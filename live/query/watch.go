@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -73,7 +71,9 @@ func (q *Query) planWatches() {
 		rest = slices.DeleteFunc(rest, func(s *source) bool { return s == best.source })
 	}
 	for i, w := range q.watches {
+		plans.Of(w.Query).Narrows = q.narrowsLater(i)
 		w.Statement = q.inStatement(w.source) && !q.narrowsLater(i)
+		plans.Of(w.Query).Unprepared = w.Statement
 	}
 	q.route, _ = q.watch(q.sources[0], implied(q.where, nil))
 }
@@ -155,20 +155,19 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 	inner := &Query{Definition: Definition{Name: q.Definition.Name}, Table: s.table, where: where, dnf: disjunctiveForm(where), Filter: columnsOf(where, nil), Reads: s.reads, sparse: true}
 	inner.addSource(s.table).derived = s.derived
 	plans.Of(inner).Negated = s.negated
-	keyed := true
 	for _, k := range s.table.Key {
 		inner.Reads = inner.Reads.With(k)
-		inner.order = append(inner.order, row.OrderKey{Column: k, Bytes: exactkey.Of(s.table).Has(k), NullsFirst: sqldialect.Of(s.table.Engine).NullsFirst})
-		keyed = keyed && pinned(where, k, true)
-	}
-	if q.testsRelated { // For the order, PostgreSQL would scan an index and test each row against a long list.
-		inner.order = nil
 	}
 	if timeless(where) && s.derived == nil {
 		plans.Of(inner).Implies = boundImplies
 	}
 	w.Query, w.Selective = inner, pinned(restricted, -1, false) || s.derived != nil
-	return w, bit(keyed) + bit(w.isNarrowed()) + bit(w.Selective)
+	return w, bit(inner.isKeyed()) + bit(w.isNarrowed()) + bit(w.Selective)
+}
+
+// isKeyed reports whether parameters name the primary keys of the query's rows.
+func (q *Query) isKeyed() bool {
+	return !slices.ContainsFunc(q.Table.Key, func(k int) bool { return !pinned(q.where, k, true) })
 }
 
 // isNarrowed reports whether an input or the actor narrows each branch of the watch's condition.

@@ -97,7 +97,6 @@ type Database struct {
 	proxied        bool                       // see isDirectProxy
 	conditions     atomic.Pointer[conditions] // nil until an attempt has limits
 	plansHoldState atomic.Bool                // see [sqlrole.Catalog.DiscardPlans]
-	slowPlanMargin time.Duration              // see [planGuard.record]; only tests change it
 
 	// Positions and transaction ids, as far as they are known.
 	seen      atomic.Uint64 // end of the log that has arrived
@@ -197,7 +196,6 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 	replication.ConnectTimeout = min(o.Timeout, 15*time.Second)
 	life, end := context.WithCancel(context.Background())
 	d := &Database{opts: o, log: o.Logger, life: life, end: end, look: make(chan struct{}, 1)}
-	d.slowPlanMargin = defaultSlowPlanMargin
 	d.coverage.requests = make(chan comparison)
 	d.pulse.doubts = make(chan struct{}, 1)
 	d.tables.describing = make(chan struct{}, 1)

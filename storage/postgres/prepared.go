@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"strconv"
-	"time"
 
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -26,7 +25,6 @@ type preparedKey struct {
 type preparedStatement struct {
 	name     string
 	lastUsed int // on the clock of its cache
-	plan     planGuard
 }
 
 // statementCache names the prepared statements of one connection. When it is full, it drops those
@@ -80,48 +78,5 @@ func (c *statementCache) makeRoom() {
 			}
 		}
 		c.drop(oldest)
-	}
-}
-
-const (
-	// customPlans is how often PostgreSQL plans a prepared statement for its arguments before it
-	// considers a generic plan.
-	customPlans = 5
-	// defaultSlowPlanMargin is how much longer than usual a run may take without being slow. It
-	// covers the delays of a busy machine.
-	defaultSlowPlanMargin = 20 * time.Millisecond
-	// slowPlanFactor is how many times the duration of a slow run is then spent on usual ones.
-	slowPlanFactor = 2
-)
-
-// planGuard bounds the time that a read loses to its generic plan.
-//
-// PostgreSQL chooses that plan by estimates for average arguments, and keeps it however badly it
-// suits a tenant that is a hundred times larger. So after a run that was much slower than those
-// with custom plans, the statement is sent unprepared for a while. For example, if it usually takes
-// 1 ms and once takes 100 ms, its next 200 runs are planned for their arguments.
-type planGuard struct {
-	runs     int           // as a prepared statement
-	usual    time.Duration // the mean of the runs with custom plans, planning included
-	bypasses int           // how many of the next runs are unprepared
-}
-
-// bypass reports whether the next run is unprepared, and counts it if so.
-func (g *planGuard) bypass() bool {
-	if g.bypasses == 0 {
-		return false
-	}
-	g.bypasses--
-	return true
-}
-
-// record notes how long a run of the prepared statement took for each of its inputs. It is slow if
-// that exceeds the usual time by more than margin.
-func (g *planGuard) record(took, margin time.Duration) {
-	g.runs++
-	if g.runs <= customPlans {
-		g.usual += took / customPlans
-	} else if took > g.usual+margin {
-		g.bypasses = int(slowPlanFactor * took / max(g.usual, time.Microsecond))
 	}
 }

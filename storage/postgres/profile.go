@@ -16,10 +16,12 @@ import (
 
 // profileSQL selects the [storedProfile] of each table in the array $1.
 const profileSQL = `SELECT c.oid, json_build_object('rows', size::int8, 'partitioned', c.relkind = 'p',
-	'commonest', (SELECT json_object_agg(attname, (size * coalesce(most_common_freqs[1], 0))::int8) FROM pg_stats WHERE schemaname = n.nspname AND tablename = c.relname),
+	'commonest', (SELECT json_object_agg(attname, greatest(size * most_common_freqs[1], size * null_frac,
+		size * (1 - null_frac) / nullif(greatest(n_distinct, -n_distinct * size), 0))::int8) FROM pg_stats WHERE schemaname = n.nspname AND tablename = c.relname),
 	'keys', (SELECT json_agg((SELECT json_agg(json_build_object(
 			'name', CASE WHEN indcollation[k] IN (attcollation, '"C"'::regcollation) THEN attname END,
 			'desc', indoption[k] & 1 > 0, 'nullsFirst', indoption[k] & 2 > 0, 'bytes', indcollation[k] = '"C"'::regcollation,
+			'trigram', (SELECT opcname IN ('gin_trgm_ops', 'gist_trgm_ops') FROM pg_opclass WHERE oid = indclass[k]),
 			'whole', indpred IS NULL AND pg_index_column_has_property(indexrelid, k + 1, 'orderable')) ORDER BY k)
 		FROM generate_series(0, indnkeyatts - 1) k LEFT JOIN pg_attribute ON attrelid = c.oid AND attnum = indkey[k]))
 		FROM pg_index WHERE indrelid = c.oid AND indisvalid))
@@ -31,8 +33,9 @@ type storedProfile struct {
 	sqlinfo.Profile
 	Keys [][]struct {
 		row.OrderKey
-		Name  string // empty for an expression, or for a collation that queries cannot use
-		Whole bool   // the index is a B-tree of all rows
+		Name    string // empty for an expression, or for a collation that queries cannot use
+		Whole   bool   // the index is a B-tree of all rows
+		Trigram bool
 	}
 }
 
@@ -52,6 +55,10 @@ func (d *Database) ProfileTable(ctx context.Context, t *row.Table) (*sqlinfo.Pro
 		var index []row.OrderKey
 		for _, key := range keys {
 			key.Column = slices.IndexFunc(t.Columns, func(c row.Column) bool { return c.Name == key.Name })
+			if key.Trigram {
+				p.Trigrams = append(p.Trigrams, key.Column)
+				key.Column = -1
+			}
 			index = append(index, key.OrderKey)
 		}
 		p.Indexes = append(p.Indexes, index)

@@ -158,7 +158,7 @@ func (s *snapshot) Stream(ctx context.Context, q feed.Select, to rowstream.Sink)
 		return err
 	}
 	ctx, rows := newReceiver(ctx, s.conn, q.Table, to)
-	err = s.rows(ctx, q.SQL, args, 1, func(values [][]byte) error { return rows.take(0, values) })
+	err = s.rows(ctx, q.SQL, args, func(values [][]byte) error { return rows.take(0, values) })
 	return readError(q.Table, rows.close(err))
 }
 
@@ -188,7 +188,7 @@ func (s *snapshot) StreamMany(ctx context.Context, b feed.Batch, to rowstream.Si
 		args = append(args, textArray(texts))
 	}
 	ctx, rows := newReceiver(ctx, s.conn, b.Table, to)
-	err = s.rows(ctx, b.SQL, args, len(b.Args), func(values [][]byte) error {
+	err = s.rows(ctx, b.SQL, args, func(values [][]byte) error {
 		if len(values) == 0 {
 			return fmt.Errorf("%w: no columns", feed.ErrAltered)
 		}

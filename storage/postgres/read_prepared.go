@@ -6,7 +6,6 @@ import (
 	"errors"
 	"regexp"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -32,24 +31,19 @@ func (d *Database) mayPrepare(work lanes.Work) bool {
 }
 
 // rows runs a statement and calls f with the values of each row, which are valid until f returns.
-// inputs is the number of results that the statement reads.
-func (s *snapshot) rows(ctx context.Context, sql string, args [][]byte, inputs int, f func(values [][]byte) error) error {
+func (s *snapshot) rows(ctx context.Context, sql string, args [][]byte, f func(values [][]byte) error) error {
 	c := call{key: preparedKey{sql: labeled(ctx, sql)}, args: args}
 	// Under an actor's role, a plan could keep a value that a policy has computed for that actor.
-	if !s.prepares || s.actors.phase == asActor {
+	if !s.prepares || s.actors.phase == asActor || lanes.WorkOf(ctx).Unprepared {
 		return s.unpreparedRows(ctx, c, f)
 	}
 	pipe := pipelineOf(s.conn, false)
 	pipe.followSchema(s.d.tables.migrations.Load())
 	known := pipe.cache.byKey[c.key]
-	if known == nil && hasRelativeTime(sql) || known != nil && known.plan.bypass() {
+	if known == nil && hasRelativeTime(sql) {
 		return s.unpreparedRows(ctx, c, f)
 	}
-	began := time.Now()
 	err := pipe.exchange(ctx, []call{c}, func(reader *pgconn.ResultReader) error { return eachRow(reader, f) })
-	if used := pipe.cache.byKey[c.key]; used != nil {
-		used.plan.record(time.Since(began)/time.Duration(inputs), s.d.slowPlanMargin)
-	}
 	if known != nil && mayBeOutdated(err) {
 		s.outdated = true
 		pipe.cache.drop(c.key)

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
@@ -24,11 +23,14 @@ const notesSchema = `CREATE TYPE mood AS ENUM ('calm', 'busy');
 
 const titleByID = "SELECT title FROM notes WHERE id = $1"
 
-// openNotes returns a database whose calls use one connection, and whose runs are never slow.
+// customPlans is how often PostgreSQL plans a prepared statement for its arguments before it
+// considers a generic plan.
+const customPlans = 5
+
+// openNotes returns a database whose calls use one connection.
 func openNotes(t *testing.T, url string) *Database {
 	t.Helper()
 	d := inspect(t, url)
-	d.slowPlanMargin = time.Hour
 	firstValue(t, d, notesSchema)
 	return d
 }
@@ -147,6 +149,9 @@ func TestReadsThatAreNotPrepared(t *testing.T) {
 	if _, err := readTexts(t.Context(), d, titleByID, "1"); err != nil { // This work cannot be repeated.
 		t.Fatal(err)
 	}
+	if _, err := readTexts(lanes.With(t.Context(), lanes.Work{Repeat: lanes.InPlace, Unprepared: true}), d, titleByID, "1"); err != nil {
+		t.Fatal(err)
+	}
 	wantPlans(t, d, titleByID, "")
 	for sql, want := range map[string]string{
 		"SELECT title FROM notes WHERE 'Today'::date < 'infinity'": "",
@@ -221,51 +226,5 @@ func TestVaryingStatementsDisplaceNoFrequentOne(t *testing.T) {
 				t.Errorf("%s is false", bounded)
 			}
 		})
-	}
-}
-
-func TestReadIsPlannedForItsArgumentsAfterASlowGenericPlan(t *testing.T) {
-	t.Parallel()
-	d := openNotes(t, testenv.Postgres(t))
-	d.slowPlanMargin = -time.Hour // Every run is slow.
-	for range customPlans {
-		wantRead(t, d, "one", titleByID, "1")
-	}
-	conn, err := d.pool.Acquire(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range pipelineOf(conn.PgConn(), false).cache.byKey {
-		s.plan.usual = time.Microsecond // So even the quickest run is followed by several bypasses.
-	}
-	conn.Release()
-	for range 4 {
-		wantRead(t, d, "one", titleByID, "1")
-	}
-	wantPlans(t, d, titleByID, "5 custom, 1 generic")
-}
-
-func TestPlanGuard(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		milliseconds []time.Duration
-		bypasses     int
-	}{
-		"a generic plan that is quicker":   {[]time.Duration{3, 2, 2, 2, 2, 1}, 0},
-		"a slow run with a custom plan":    {[]time.Duration{1, 1, 1, 1, 100}, 0},
-		"a statement that is always slow":  {[]time.Duration{100, 100, 100, 100, 100, 105}, 0},
-		"a generic plan and a huge tenant": {[]time.Duration{6, 1, 1, 1, 1, 100}, 100},
-	} {
-		var guard planGuard
-		for _, took := range c.milliseconds {
-			guard.record(took*time.Millisecond, defaultSlowPlanMargin)
-		}
-		bypasses := 0
-		for guard.bypass() {
-			bypasses++
-		}
-		if bypasses != c.bypasses {
-			t.Errorf("%s: %d runs are unprepared, want %d", name, bypasses, c.bypasses)
-		}
 	}
 }

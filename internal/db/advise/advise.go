@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rulecost"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -18,6 +19,9 @@ import (
 
 // largeTable is the number of rows from which a finding is a warning, and not a hint.
 const largeTable = 10_000
+
+// maxTies is how many rows with one value a sort may read without advice.
+const maxTies = 400
 
 // maxCounted is the number of rows that package nest keeps for a count or a sum.
 const maxCounted = 200
@@ -35,6 +39,8 @@ type Advisor struct {
 	db       sqlinfo.Profiler
 	profiles map[row.Name]*sqlinfo.Profile
 	advised  indexes // all that it has proposed
+	// oldColumns has the columns that the lookups so far may add to a table's index of old rows.
+	oldColumns map[row.Name]row.Mask
 }
 
 type indexes map[row.Name][][]row.OrderKey
@@ -42,7 +48,7 @@ type indexes map[row.Name][][]row.OrderKey
 // New returns an advisor. It finds nothing in a database that has no indexes to describe.
 func New(db feed.Database) *Advisor {
 	profiler, _ := feed.As[sqlinfo.Profiler](db)
-	return &Advisor{profiler, map[row.Name]*sqlinfo.Profile{}, indexes{}}
+	return &Advisor{profiler, map[row.Name]*sqlinfo.Profile{}, indexes{}, map[row.Name]row.Mask{}}
 }
 
 // Plan returns a line for each way in which a query reads a table, the leading one first.
@@ -105,17 +111,26 @@ func (a *Advisor) check(ctx context.Context, lookups []sqlinfo.Lookup, proposed 
 		if err != nil {
 			return found, err
 		}
-		add := func(code, problem, fix string) {
+		add := func(code string, severity finding.Severity, problem, fix string) {
 			if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Fix == fix }) {
 				found = append(found, finding.Finding{Code: code, Severity: severity, Subject: t.Name.String(), Message: problem, Fix: fix})
 			}
 		}
-		for _, index := range missing(l, slices.Concat(p.Indexes, proposed[t.Name])) {
+		for _, index := range missing(l, slices.Concat(p.Indexes, proposed[t.Name]), hasLongTies(l, p)) {
 			proposed[t.Name] = append(proposed[t.Name], index)
-			add(CodeIndex, fmt.Sprintf("%s: %s has no index on (%s)", l.For, t.Table, keyList(t, index)), createIndex(t, index, p.Partitioned))
+			list := keyList(t, index)
+			add(CodeIndex, severity, fmt.Sprintf("%s: %s has no index on (%s)", l.For, t.Table, list), createIndex(t, "", list, p.Partitioned))
 		}
-		if p.FullIdentity != "" && exceedsResult(l, p) && exceedsIndex(l, p) {
-			add(CodeIdentity, t.Table+" has more rows than a result keeps and than the server can index, so unrelated updates and deletes cause reads", p.FullIdentity)
+		for _, column := range l.Filtered {
+			if name := t.Columns[column].Name; lacksTrigrams(t, column, p) {
+				// This is a hint, because clients may only ever compare the column.
+				add(CodeIndex, finding.Hint, fmt.Sprintf("filter %s: %s has no trigram index, which contains needs", name, t.Table),
+					"CREATE EXTENSION IF NOT EXISTS pg_trgm; "+createIndex(t, " USING gin", sqltext.Quote(name)+" gin_trgm_ops", p.Partitioned))
+			}
+		}
+		if p.FullIdentity != "" && exceedsResult(l, p) && a.strainsIndex(l, p) {
+			add(CodeIdentity, severity, t.Table+" has more rows than a result keeps, and the server's index of them may pass half its limit; "+
+				"beyond that limit, unrelated updates and deletes cause reads", p.FullIdentity)
 		}
 	}
 	return found, nil
@@ -156,9 +171,17 @@ func (a *Advisor) Growth(q *query.Query, isBounded func(rulecost.Growth) bool) (
 	return found
 }
 
-// exceedsIndex reports whether a table is too large for the index that restores its old rows.
-func exceedsIndex(l sqlinfo.Lookup, p *sqlinfo.Profile) bool {
-	return p.Rows > sqlinfo.MaxOldRowBytes/sqlinfo.OldRowBytes(l.Table, l.Reads)
+// strainsIndex adds the columns of a lookup to those of its table's index of old rows, and reports
+// whether that index would then take half of its limit. The other half is room for growth.
+func (a *Advisor) strainsIndex(l sqlinfo.Lookup, p *sqlinfo.Profile) bool {
+	columns := a.oldColumns[l.Table.Name]
+	for i := range l.Table.Columns {
+		if l.Reads.Has(i) || slices.Contains(l.Filtered, i) {
+			columns = columns.With(i)
+		}
+	}
+	a.oldColumns[l.Table.Name] = columns
+	return p.Rows > sqlinfo.MaxOldRowBytes/2/sqlinfo.OldRowBytes(l.Table, columns)
 }
 
 // exceedsResult reports whether a result may be unable to recognize its rows by their keys. A list

@@ -11,14 +11,14 @@ import (
 )
 
 // missing returns the indexes that a lookup lacks: one that yields its order, and one that finds
-// its rows, unless the first does.
-func missing(l sqlinfo.Lookup, have [][]row.OrderKey) (out [][]row.OrderKey) {
+// its rows, unless the first does. With ties, the first has to order those too.
+func missing(l sqlinfo.Lookup, have [][]row.OrderKey, ties bool) (out [][]row.OrderKey) {
 	by := slices.Concat(l.Equal, l.Among)
 	if !slices.ContainsFunc(l.Table.Key, func(c int) bool { return !slices.Contains(by, c) }) {
 		return nil // by primary key
 	}
 	l.Order = slices.DeleteFunc(slices.Clone(l.Order), func(k row.OrderKey) bool { return constant(l, k) })
-	if len(l.Order) > 0 && !slices.ContainsFunc(have, func(index []row.OrderKey) bool { return sorts(l, index) }) {
+	if len(l.Order) > 0 && !slices.ContainsFunc(have, func(index []row.OrderKey) bool { return sorts(l, index, ties) }) {
 		out = append(out, append(keysOf(l.Equal), l.Order...))
 	}
 	if len(l.Equal) > 0 {
@@ -52,16 +52,40 @@ func finds(l sqlinfo.Lookup, index []row.OrderKey) bool {
 	return i >= 0 && slices.Contains(slices.Concat(l.Equal, l.Among), index[i].Column) && !recollated(l.Table, index[i])
 }
 
-// sorts reports whether an index yields the first key of the order, in either direction. Both
-// databases sort ties incrementally.
-func sorts(l sqlinfo.Lookup, index []row.OrderKey) bool {
-	i := slices.IndexFunc(index, func(k row.OrderKey) bool { return !constant(l, k) })
-	if i < 0 || len(l.Equal) > 0 && !finds(l, index) {
+// sorts reports whether an index yields the first key of the order, forwards or backwards. Both
+// databases then read and sort all rows that tie in it. With ties, it has to yield every key.
+func sorts(l sqlinfo.Lookup, index []row.OrderKey, ties bool) bool {
+	wanted := l.Order[:1]
+	if ties {
+		wanted = l.Order
+	}
+	keys := slices.DeleteFunc(slices.Clone(index), func(k row.OrderKey) bool { return constant(l, k) })
+	if len(keys) < len(wanted) || len(l.Equal) > 0 && !finds(l, index) {
 		return false
 	}
-	have, want := index[i], l.Order[0]
-	nulls := !sqldialect.Of(l.Table.Engine).IndexesOrderNulls || (have.Desc == want.Desc) == (have.NullsFirst == want.NullsFirst)
-	return have.Column == want.Column && recollated(l.Table, have) == recollated(l.Table, want) && nulls
+	forwards := keys[0].Desc == wanted[0].Desc
+	return slices.EqualFunc(keys[:len(wanted)], wanted, func(have, want row.OrderKey) bool {
+		nulls := !sqldialect.Of(l.Table.Engine).IndexesOrderNulls || forwards == (have.NullsFirst == want.NullsFirst)
+		return have.Column == want.Column && forwards == (have.Desc == want.Desc) && nulls &&
+			recollated(l.Table, have) == recollated(l.Table, want)
+	})
+}
+
+// hasLongTies reports whether a client's sort may make a page of a large table read far more rows
+// than it shows. Without statistics, any column may.
+func hasLongTies(l sqlinfo.Lookup, p *sqlinfo.Profile) bool {
+	if !l.Chosen || len(l.Order) == 0 || p.Rows < largeTable {
+		return false
+	}
+	ties, known := p.Commonest[l.Table.Columns[l.Order[0].Column].Name]
+	return !known || ties > maxTies
+}
+
+// lacksTrigrams reports whether contains would have to scan a column of a large table.
+func lacksTrigrams(t *row.Table, column int, p *sqlinfo.Profile) bool {
+	typ := t.Columns[column].Type
+	isIndexable := sqldialect.Of(t.Engine).Trigrams && typ.Kind == row.Text && typ.Name != "character"
+	return isIndexable && p.Rows >= largeTable && !slices.Contains(p.Trigrams, column)
 }
 
 func keyList(t *row.Table, keys []row.OrderKey) string {
@@ -82,13 +106,13 @@ func keyList(t *row.Table, keys []row.OrderKey) string {
 	return strings.Join(all, ", ")
 }
 
-func createIndex(t *row.Table, keys []row.OrderKey, partitioned bool) string {
-	list := keyList(t, keys)
+// createIndex returns the statement for an index of a list of keys. method is empty for a B-tree.
+func createIndex(t *row.Table, method, list string, partitioned bool) string {
 	name := t.Table + "_" + strings.NewReplacer(`"`, "", ",", "", " ", "_").Replace(strings.ToLower(list)) + "_idx"
 	d := sqldialect.Of(t.Engine)
 	create := "CREATE INDEX "
 	if !d.OneWriter && !partitioned { // A partitioned table cannot be indexed concurrently.
 		create += "CONCURRENTLY "
 	}
-	return create + d.IndexOn(t.Name, name) + " (" + list + ")"
+	return create + d.IndexOn(t.Name, name) + method + " (" + list + ")"
 }

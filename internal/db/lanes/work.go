@@ -30,6 +30,8 @@ type Work struct {
 	// Second marks a read whose caller holds a connection already. It gets [ErrBusy] if no other is
 	// free, and gives up at a lock.
 	Second bool
+	// Unprepared marks statements that the database should plan for their arguments.
+	Unprepared bool
 	// Setback is how the last attempt has ended. It is zero before the first.
 	Setback Setback
 }

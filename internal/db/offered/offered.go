@@ -11,7 +11,7 @@ import (
 type Choices struct {
 	// Columns are those that a filter may test, by include and name.
 	Columns []Column
-	// Sorts has, for each name, the *query.Ordering that ascends by it.
+	// Sorts has, for each name, what describes its ascending order to clients in JSON.
 	Sorts map[string]any
 	// Rereads names the choices that make a result re-run, such as "sorting by title". It compiles
 	// a form for each, but asks no database.

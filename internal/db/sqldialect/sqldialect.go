@@ -53,6 +53,7 @@ type Traits struct {
 	Locales           bool // Collations come from locales, whose rules only the database knows.
 	NullsFirst        bool // NULL is the smallest value.
 	IndexesOrderNulls bool // An index has its own place for NULL, and serves only that order.
+	Trigrams          bool // An index of trigrams can serve contains.
 	NamedIndexes      bool // CREATE INDEX needs a name, and takes a table without its schema.
 	OneWriter         bool // A write needs no lock.
 	Embedded          bool // The database runs in this process, with its clock and no network.

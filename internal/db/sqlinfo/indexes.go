@@ -58,14 +58,16 @@ type Profiler interface {
 type Profile struct {
 	// Rows is an estimate, or a lower bound.
 	Rows int
-	// Commonest estimates, by column, how many rows share its most common value.
+	// Commonest estimates, by column, how many rows share its most common value, which may be NULL.
 	Commonest map[string]int
-	// Indexes have the keys of each index. Column is -1 for an expression, or for a collation that
-	// queries cannot use.
+	// Indexes have the keys of each index. Column is -1 for an expression, for trigrams, or for a
+	// collation that queries cannot use.
 	Indexes [][]row.OrderKey
 	// WholeIndexes are the B-trees among them that have all rows. Only PostgreSQL reports them.
 	WholeIndexes [][]row.OrderKey
-	Partitioned  bool
+	// Trigrams are the columns that have a trigram index.
+	Trigrams    []int
+	Partitioned bool
 	// FullIdentity is SQL after which changes carry their old rows. It is empty if they do already,
 	// or if it could break writes or change the key.
 	FullIdentity string
@@ -81,7 +83,11 @@ type Lookup struct {
 	Equal, Among, Fixed []int
 	// Order is set if only the first rows are read.
 	Order []row.OrderKey
-	Reads row.Mask
+	// Chosen means that clients choose the order with a sort.
+	Chosen bool
+	Reads  row.Mask
+	// Filtered are the further columns that clients may test with a filter.
+	Filtered []int
 	// Watched means that results keep these rows, and Totaled that an include counts or sums them.
 	Watched, Totaled bool
 }

@@ -53,8 +53,11 @@ interface Template {
   readonly orders?: Readonly<Record<string, Order>>
   /** The query's own columns that the input `filter` may test. */
   readonly filter?: Readonly<Record<string, ColumnType>>
-  /** The ascending order for each name that the input `sort` may use. */
-  readonly sort?: Readonly<Record<string, Order>>
+  /**
+   * The ascending order for each name that the input `sort` may use. With `nullsLast`, NULL also
+   * comes last when it descends.
+   */
+  readonly sort?: Readonly<Record<string, Order & { readonly nullsLast?: boolean }>>
   /** Default: the `shape` of the query. */
   readonly shape?: Omit<Shape, 'params'>
 }

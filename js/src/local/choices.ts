@@ -164,7 +164,8 @@ export function sorted(shape: Shape, template: Template, sort: unknown, order: u
     const key = ascending?.keys[0]
     if (!ascending || !key || !isNew(key)) return undefined
     orders.push(ascending)
-    keys.push(name === signed ? key : { ...key, desc: true, nulls: key.nulls === 'first' ? 'last' : 'first' })
+    const nulls = ascending.nullsLast || key.nulls === 'first' ? 'last' : 'first'
+    keys.push(name === signed ? key : { ...key, desc: true, nulls })
   }
   // Each listed order ends with the primary key, which breaks ties.
   const [first] = orders as [Order]

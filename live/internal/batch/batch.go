@@ -6,8 +6,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -68,6 +70,17 @@ func (st *Statement) Run(ctx context.Context, s feed.BatchSnapshot, copies *Copi
 	return err
 }
 
+// Alone returns the context for a statement that reads a query for one input. A statement for many
+// inputs can stay prepared, because no plan knows their arguments.
+func Alone(ctx context.Context, q *query.Query) context.Context {
+	if !plans.Of(q).Unprepared {
+		return ctx
+	}
+	work := lanes.WorkOf(ctx)
+	work.Unprepared = true
+	return lanes.With(ctx, work)
+}
+
 // Select reads at most limit rows for each bound, and returns the number of statements. The sink
 // gets each row, which is of the given table, and the index of its bound.
 func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*query.Bound, limit int, to rowstream.Sink) (statements int, err error) {
@@ -86,7 +99,7 @@ func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*qu
 		one := b.SQL(query.Read{Limit: limit})
 		take := func(_ int, r row.Row) error { return to.Take(i, copies.Share(table, r)) }
 		read := feed.Select{Table: table, SQL: one.SQL, Args: one.Args}
-		if err := rowstream.Select(ctx, s, read, rowstream.Sink{Take: take, RowLimit: to.RowLimit}); err != nil {
+		if err := rowstream.Select(Alone(ctx, b.Query), s, read, rowstream.Sink{Take: take, RowLimit: to.RowLimit}); err != nil {
 			return statements, err
 		}
 	}

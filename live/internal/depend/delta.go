@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -24,10 +25,10 @@ func (t *Tracker) TakeDeltas() []Delta {
 	return deltas
 }
 
-// aggregated reports whether the watcher follows the source of an aggregation.
-func (w *watcher) aggregated() bool {
-	a := w.tracker.bound.Query.Aggregation()
-	return a != nil && a.Source == w.Watch
+// aggregates reports whether a watch is the source of the tracker's aggregation.
+func (t *Tracker) aggregates(w *query.Watch) bool {
+	a := t.bound.Query.Aggregation()
+	return a != nil && a.Source == w
 }
 
 // keepDelta keeps a change of an aggregation's source for [Tracker.TakeDeltas]. It reports whether

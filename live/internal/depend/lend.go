@@ -114,7 +114,7 @@ func (loan *Loan) fill(w *watcher, most int) bool {
 // reports their changes. Some watchers also keep the rows that have left them.
 func (w *watcher) lendable() bool {
 	stored := w.Query.Table.Schema != ""
-	return stored && plans.Of(w.Query).Implies != nil && !w.Guarded && !w.Statement && !w.aggregated()
+	return stored && plans.Of(w.Query).Implies != nil && !w.Guarded && !w.Statement && !w.tracker.aggregates(w.Watch)
 }
 
 // find returns the watcher with the fewest rows among those that have all rows of w, and that the

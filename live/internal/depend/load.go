@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/batch"
+	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -33,7 +34,8 @@ func Load(ctx context.Context, s feed.Snapshot, trackers []*Tracker) (statements
 				return statements, err
 			}
 			t.watchers = append(t.watchers, w)
-			if !filled && (t.skip|t.Oversized)>>i&1 == 0 {
+			overflows := t.aggregates(watch) && t.SourceRows > most
+			if !filled && !overflows && (t.skip|t.Oversized)>>i&1 == 0 {
 				w.rows = map[row.Value]row.Row{}
 				wanted = append(wanted, w)
 				bounds = append(bounds, w.bound)
@@ -118,10 +120,11 @@ func (t *Tracker) sinkOf(watchers []*watcher, bit uint64, maxRows int) rowstream
 
 // maxRows returns the most rows that the tracker keeps for a watch.
 func (t *Tracker) maxRows(w *query.Watch) int {
+	isReplaceable := w.Statement || t.aggregates(w) && !plans.Of(w.Query).Narrows
 	switch {
 	case !w.Selective:
 		return sqlinfo.MaxCommonRows
-	case w.Statement && t.OldRows != nil && t.OldRows.Covers(w.Query.Table, w.Query.Reads):
+	case isReplaceable && t.OldRows != nil && t.OldRows.Covers(w.Query.Table, w.Query.Reads):
 		return fewRows
 	}
 	return sqlinfo.MaxWatchedRows

@@ -11,7 +11,7 @@ import (
 // are to be had, such a watcher keeps few rows, and neither stores nor rereads the others. Old rows
 // are requested for this purpose once the copies cost more than a shared index is likely to.
 const (
-	// fewRows bounds the rows of a statement's watcher while old rows are available.
+	// fewRows bounds the rows of a statement or an aggregation while old rows are available.
 	fewRows = 200
 	// maxCopies is the number of rows of one table that larger watchers may keep together before
 	// old rows are requested in their place.

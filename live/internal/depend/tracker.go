@@ -30,6 +30,9 @@ type Tracker struct {
 	MaxBytes int
 	// Oversized has a bit for each watch that is not loaded because of the size of its rows.
 	Oversized uint64
+	// SourceRows is how many rows the result's aggregation has counted in the same snapshot. [Load]
+	// does not read them again if they are more than the tracker keeps.
+	SourceRows int
 	// Loan lets [Load] and [Tracker.Borrow] take rows from other trackers. It may be nil.
 	Loan *Loan
 
@@ -150,7 +153,7 @@ func (w *watcher) apply(c change) bool {
 		w.offer.lossy = true
 		return true
 	}
-	if w.aggregated() {
+	if w.tracker.aggregates(w.Watch) {
 		return w.keepDelta(c)
 	}
 	reads, old := w.Query.Reads, c.Old

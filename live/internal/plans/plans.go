@@ -97,6 +97,11 @@ type Query[Q any] struct {
 	Search *Search
 	// Negated means that the query is a watch or a proof in which a new row may take access away.
 	Negated bool
+	// Narrows means that the query is a watch whose values are a parameter of another watch.
+	Narrows bool
+	// Unprepared means that the best plan for a read depends on how common its arguments are. A
+	// plan that scans in the order of a list, for example, fills a page early only for common ones.
+	Unprepared bool
 	// Sources returns the stored tables that the query's own statement reads.
 	Sources func() []Source
 	// RuleInputs returns what the access rules in that statement read.

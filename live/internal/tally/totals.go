@@ -41,6 +41,14 @@ func New(p *Plan) *Totals {
 // Len returns the number of groups.
 func (t *Totals) Len() int { return len(t.groups) }
 
+// Rows returns the number of rows in all groups.
+func (t *Totals) Rows() (rows int) {
+	for _, g := range t.groups {
+		rows += int(g.rows)
+	}
+	return rows
+}
+
 // Bytes estimates the memory of the groups.
 func (t *Totals) Bytes() int { return t.bytes }
 

@@ -120,7 +120,7 @@ func newFilterWorld(t *testing.T, kind app.Kind, form ruleForm) *filterWorld {
 		check(t, w.DeclareOver("issue", query.Definition{
 			Name: name, Where: where, Order: "id DESC", Page: query.Page{Size: filterPageSize},
 			Filter: append([]string{"labels.id", "labels.name", "notes.minutes", "assignee.name"}, issueFilterColumns...),
-			Sort:   []string{"priority", "due", "title", "urgent", "id", "comments", "assignee.name"},
+			Sort:   []string{"priority", "due NULLS LAST", "title", "urgent", "id", "comments", "assignee.name nulls last"},
 			Include: map[string]query.Include{
 				"labels":   {Many: "label", Through: junction + " (issue_id, label_id)"},
 				"notes":    {Many: "comment", By: "issue_id", Where: "minutes < 3"},
@@ -210,6 +210,9 @@ func (w *filterWorld) randomWindow(r *rand.Rand, input object, where string) str
 		keys = append(keys, fmt.Sprintf("%s AS k%d", sortOracles[name], i))
 		ofCursor = append(ofCursor, literal)
 		order = append(order, fmt.Sprint("k", i, map[bool]string{true: " DESC"}[descends != reverse]))
+		if name == "due" || name == "assignee.name" {
+			order[i] += map[bool]string{false: " NULLS LAST", true: " NULLS FIRST"}[reverse]
+		}
 	}
 	rows := fmt.Sprintf("SELECT i.id AS id, %s FROM issue i WHERE %s", strings.Join(keys, ", "), where)
 	after := "0"
