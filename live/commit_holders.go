@@ -2,6 +2,7 @@ package live
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"sync"
 
@@ -145,6 +146,20 @@ func (h *holders) appendOf(out []*Entry, key row.Value) []*Entry {
 		out = append(out, en)
 	}
 	return out
+}
+
+// has reports whether an entry holds a key, apart from those that are being read.
+func (h *holders) has(key row.Value) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.rows[key] != nil
+}
+
+// readers returns the entries that are being read.
+func (h *holders) readers() []*Entry {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Collect(maps.Keys(h.reading))
 }
 
 // releaseJobs releases the keys of jobs that were applied or dropped.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/held"
 	"github.com/tidewire/tidewire/live/internal/layout"
 	"github.com/tidewire/tidewire/live/internal/plans"
@@ -129,6 +130,15 @@ func (t *table) orderOf(other *row.Table) (layout.Order, bool) {
 		t.leaf, t.order = other, order
 	}
 	return t.order, true
+}
+
+// rowsOf returns the rows of a change in the table's columns. fits is false if it was altered.
+func (t *table) rowsOf(ch *feed.Change) (old, now row.Row, fits bool) {
+	if ch.Table == t.def {
+		return ch.Old, ch.New, true
+	}
+	order, fits := t.orderOf(ch.Table)
+	return order.Apply(ch.Old), order.Apply(ch.New), fits
 }
 
 func (t *table) insertLocked(en *Entry) {

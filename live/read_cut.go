@@ -26,7 +26,7 @@ type cut struct {
 	// Guarded by dependents.mu.
 	kept    []*feed.Tx
 	changes int
-	lost    bool // the feed was reset
+	lost    bool // the feed was reset, or a [sieve] drops changes that the reads may lack
 }
 
 // complete reports whether the cut has kept every transaction since it was opened.

@@ -228,6 +228,7 @@ type dependents struct {
 	choosers map[*plan]*chooser
 	counters map[*plan]*counter
 	cuts     []*cut
+	sieve    *sieve // nil unless a transaction that is too large is arriving
 	outdated []outdatedEntry // by the present transaction
 	waiting  sync.WaitGroup  // cuts that wait for the feed, choosers and counters
 }
@@ -264,6 +265,7 @@ type joined struct {
 // caller has all entries read again.
 func (d *dependents) resetLocked() {
 	d.lender.Reset()
+	d.sieve = nil
 	for _, c := range d.cuts {
 		c.lost = true
 	}
@@ -282,18 +284,18 @@ func (d *dependents) resetLocked() {
 
 // commitLocked makes the entries stale whose inner rows a transaction changes, and appends those
 // whose aggregates it changes.
-func (d *dependents) commitLocked(tx *feed.Tx, touched []*Entry) []*Entry {
+func (d *dependents) commitLocked(v views, touched []*Entry) []*Entry {
 	for _, c := range d.cuts {
-		c.keep(tx)
+		c.keep(v.whole)
 	}
 	d.lender.Advance()
-	for t, outdated := range d.router.Commit(tx) {
+	for t, outdated := range d.router.Commit(v.indexed) {
 		owner := t.Owner.(*dependent)
 		en := owner.en
 		if outdated {
 			d.noteOutdatedLocked(en)
 			owner.outdate(t.Altered)
-			en.hurryForAccess(tx)
+			en.hurryForAccess(v.indexed)
 		}
 		en.touchDeltas(t.TakeDeltas())
 		if en.touched {

@@ -122,12 +122,16 @@ func nestedImage(tree *nest.Tree, plain *image) (img *image, filtered nest.Filte
 
 // commitIncludesLocked applies a transaction to the store, after it was matched with the rows of
 // the touched entries. It appends the entries that only their includes concern.
-func (d *dependents) commitIncludesLocked(tx *feed.Tx, touched []*Entry) []*Entry {
-	d.includes.Begin(tx)
+func (d *dependents) commitIncludesLocked(v views, touched []*Entry) []*Entry {
+	if v.sieve != nil {
+		d.includes.BeginSifted(v.indexed)
+	} else {
+		d.includes.Begin(v.indexed)
+	}
 	for _, en := range touched {
 		en.strategy().matchedLocked()
 	}
-	return takeUpdates(d.includes.Commit(), tx, touched)
+	return takeUpdates(d.includes.Commit(), v.indexed, touched)
 }
 
 // matchedLocked makes the entry's lease hold the groups of the rows that may enter the result.

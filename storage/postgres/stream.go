@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -34,6 +35,8 @@ type stream struct {
 	bytes int
 	// invalid is the tables written by a transaction that is too large to deliver, or nil.
 	invalid map[*row.Table]bool
+	// sifter is the sink, for as long as it wants the changes of such a transaction.
+	sifter sqlinfo.Sifter
 	// hasRekeyed means that the transaction has updated a key.
 	hasRekeyed bool
 	partial    uint64 // the number of old rows with their key alone
@@ -141,6 +144,7 @@ func (s *stream) begin(b begin) {
 	s.open, s.lost, s.bytes, s.partial = true, "", 0, 0
 	s.skip = uint64(b.final) < s.d.delivered.Load()
 	s.tx, s.invalid = &feed.Tx{ID: id}, nil
+	s.sifter = nil
 	s.hasRekeyed = false
 }
 
@@ -390,13 +394,19 @@ func (s *stream) truncate(oids []uint32) error {
 				return nil
 			}
 			if !s.truncated(src.table) {
-				s.tx.Changes = append(s.tx.Changes, feed.Change{Op: feed.Truncate, Table: src.table})
+				s.addTruncate(src.table)
 			}
 		default:
-			s.tx.Changes = append(s.tx.Changes, feed.Change{Op: feed.Truncate, Table: src.table})
+			s.addTruncate(src.table)
 		}
 	}
 	return nil
+}
+
+func (s *stream) addTruncate(t *row.Table) {
+	change := feed.Change{Op: feed.Truncate, Table: t}
+	s.tx.Changes = append(s.tx.Changes, change)
+	s.sift([]feed.Change{change})
 }
 
 // truncated reports whether the table is among the truncations at the end of the transaction so
@@ -427,7 +437,7 @@ func (s *stream) change(op byte, oid uint32, payload []byte) error {
 	if err != nil || src.table == nil || s.lost != "" {
 		return err
 	}
-	if s.overflows(src, op, len(payload)) && !s.isObserved(src, op, payload) {
+	if s.overflows(src, op, len(payload)) && s.sifter == nil && !s.isObserved(src, op, payload) {
 		return nil
 	}
 	n := len(src.columns)
@@ -445,6 +455,7 @@ func (s *stream) change(op byte, oid uint32, payload []byte) error {
 	err = s.rows(op, r, src, old, new)
 	if s.invalid != nil && s.lost == "" {
 		s.omit(s.tx.Changes[kept:])
+		s.sift(s.tx.Changes[kept:])
 		s.tx.Changes = s.tx.Changes[:kept]
 	}
 	return err
@@ -471,9 +482,10 @@ func (s *stream) overflows(src *source, op byte, size int) bool {
 			s.lose("a transaction of more than %d bytes", s.d.opts.MaxTransaction)
 			return true
 		}
-		s.d.log.Info("large transaction; rereading the live queries of its tables", "table", src.table.Name.String(), "limit_bytes", s.d.opts.MaxTransaction)
 		changes := s.tx.Changes
 		s.omit(changes)
+		s.sifter, _ = s.sink.(sqlinfo.Sifter)
+		s.sift(changes)
 		s.tx.Changes, s.invalid = nil, map[*row.Table]bool{}
 		for _, c := range changes {
 			s.invalidate(c.Table)

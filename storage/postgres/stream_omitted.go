@@ -29,6 +29,15 @@ func (s *stream) omit(changes []feed.Change) {
 	}
 }
 
+// sift lets the sink pick what it needs from changes that it will not get, until it gives up.
+func (s *stream) sift(changes []feed.Change) {
+	if s.sifter == nil || s.sifter.Sift(s.tx, changes, s.d.opts.MaxTransaction) {
+		return
+	}
+	s.sifter = nil
+	s.d.log.Info("large transaction; rereading the live queries of its tables", "table", changes[0].Table.Name.String(), "limit_bytes", s.d.opts.MaxTransaction)
+}
+
 // noteRekeyed tells the observer that a deletion and an insert are the update of a key.
 func (s *stream) noteRekeyed(table *row.Table, before, after row.Row) {
 	if observer := sqlinfo.AttachedOf(s.d).Omissions.Load(); observer != nil {

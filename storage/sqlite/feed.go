@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -207,6 +208,7 @@ func (f *follower) read(ctx context.Context) (events []event, more bool, err err
 	}
 	l := logReader{d: f.d, r: f.r, last: s.last, marks: marks}
 	_, l.invalidates = f.sink.(feed.InvalidatingSink)
+	l.sifter, _ = f.sink.(sqlinfo.Sifter)
 	end, err := l.read(f.at)
 	if errors.Is(err, errNullKey) {
 		f.r.rollback()
@@ -269,6 +271,8 @@ type logReader struct {
 
 	invalidates bool                // the sink understands [feed.Invalidate]
 	invalid     map[*row.Table]bool // the tables that tx invalidates
+	// sifter is the sink, until it wants no more changes of a transaction that is too large.
+	sifter sqlinfo.Sifter
 
 	events   []event
 	total    int64 // bytes
@@ -298,11 +302,12 @@ func (l *logReader) read(after int64) (end int64, err error) {
 		}
 		id := s.ColumnInt64(0)
 		if l.tx != nil && uint64(id) > l.tx.ID {
-			end := int64(l.tx.ID)
+			end, wasLarge := int64(l.tx.ID), l.invalid != nil
 			l.finish()
-			if l.total > chunkBytes {
+			if l.total > chunkBytes || wasLarge {
 				return end, nil
 			}
+			after = end
 		}
 		if l.tx == nil {
 			i, _ := slices.BinarySearch(l.marks, id)
@@ -317,9 +322,13 @@ func (l *logReader) read(after int64) (end int64, err error) {
 			return 0, err
 		}
 		l.total += l.bytes - before
-		if l.bytes > l.d.opts.MaxBytes && l.invalidates {
+		switch {
+		case l.bytes <= l.d.opts.MaxBytes:
+		case l.sifter != nil && len(l.events) > 0: // The sifter needs the earlier transactions first.
+			return after, nil
+		case l.invalidates:
 			l.invalidate()
-		} else if l.bytes > l.d.opts.MaxBytes {
+		default:
 			end := int64(l.tx.ID)
 			l.events = []event{{at: end, reason: fmt.Sprintf("a transaction has more than %d bytes", l.d.opts.MaxBytes)}}
 			l.tx = nil
@@ -331,6 +340,7 @@ func (l *logReader) read(after int64) (end int64, err error) {
 // invalidate replaces the changes read so far by one [feed.Invalidate] for each of their tables.
 func (l *logReader) invalidate() {
 	changes := l.tx.Changes
+	l.sift(changes[len(l.invalid):])
 	l.tx.Changes, l.replaced, l.bytes, l.invalid = nil, nil, 0, map[*row.Table]bool{}
 	for _, c := range changes {
 		if !l.invalid[c.Table] {
@@ -340,7 +350,19 @@ func (l *logReader) invalidate() {
 	}
 }
 
+// sift lets the sink pick what it needs from changes that it will not get, until it gives up.
+func (l *logReader) sift(changes []feed.Change) {
+	if l.sifter != nil && !l.sifter.Sift(l.tx, changes, int(l.d.opts.MaxBytes)) {
+		l.sifter = nil
+	}
+}
+
+func (l *logReader) isSifting() bool { return l.invalid != nil && l.sifter != nil }
+
 func (l *logReader) finish() {
+	if l.isSifting() {
+		l.invalidate()
+	}
 	if l.tx != nil && len(l.tx.Changes) > 0 {
 		l.events = append(l.events, event{tx: l.tx})
 	}
@@ -352,13 +374,14 @@ func (l *logReader) add(s *statement, id int64) error {
 	if op == opCut {
 		l.events = []event{{at: id, reason: s.ColumnText(3)}} // everything before the reset is void
 		l.tx.Changes, l.invalid = nil, nil
+		l.sifter = nil
 		return nil
 	}
 	t, err := l.d.table(l.r, def)
 	if t == nil {
 		return err // a cut follows
 	}
-	if l.invalid[t] {
+	if l.invalid[t] && !l.isSifting() {
 		return nil
 	}
 	n := len(t.Columns)
@@ -415,6 +438,9 @@ func (l *logReader) change(t *row.Table, op int64, first, second row.Row) {
 // row refers to itself by a foreign key, SQLite updates it before the triggers fire. The log then
 // has this effect before its cause, and moved puts it behind.
 func (l *logReader) moved(t *row.Table, from, to row.Row, replaced int) {
+	if l.isSifting() { // The sifter may have the effect already, so it has to give up.
+		l.sift([]feed.Change{{Op: feed.Invalidate, Table: t}})
+	}
 	changes := l.tx.Changes
 	cause := append(slices.Clone(changes[len(changes)-replaced:]), feed.Change{Op: feed.Delete, Table: t, Old: from}, feed.Change{Op: feed.Insert, Table: t, New: to})
 	changes = changes[:len(changes)-replaced]

@@ -96,6 +96,8 @@ type OpenOptions struct {
 	// Through returns the URL by which statements reach PostgreSQL, such as that of a proxy or a
 	// pooler. The change feed stays direct.
 	Through func(url string) string
+	// MaxTransaction is the size in bytes from which a transaction is too large to deliver.
+	MaxTransaction int
 }
 
 // Open returns a new adapter of the database, for one node or engine.
@@ -103,12 +105,12 @@ func (db *Database) Open(opts OpenOptions) feed.Database {
 	db.t.Helper()
 	log := cmp.Or(opts.Logger, quiet)
 	if db.Kind == SQLite {
-		opened, err := sqlite.OpenDatabase(db.Source, sqlite.DatabaseOptions{Logger: log})
+		opened, err := sqlite.OpenDatabase(db.Source, sqlite.DatabaseOptions{Logger: log, MaxBytes: int64(opts.MaxTransaction)})
 		check(db.t, err)
 		db.t.Cleanup(func() { _ = opened.Close() })
 		return opened
 	}
-	o := postgres.Options{URL: db.Source, Logger: log}
+	o := postgres.Options{URL: db.Source, Logger: log, MaxTransaction: opts.MaxTransaction}
 	if opts.Through != nil {
 		o.URL = opts.Through(db.Source)
 		o.ReplicationURL = db.Source

@@ -5,6 +5,7 @@ package depend
 
 import (
 	"hash/maphash"
+	"iter"
 	"slices"
 
 	"github.com/tidewire/tidewire/live/feed"
@@ -172,7 +173,9 @@ func (r *Router) Commit(tx *feed.Tx) map[*Tracker]bool {
 	for _, ch := range tx.Changes {
 		for _, x := range r.tables[ch.Table.Identity()] {
 			c := changeOf(ch, x.table, kept)
-			x.candidates(c, candidates)
+			for p := range x.postingsOf(c) {
+				x.postings.collect(p, candidates)
+			}
 			for w := range candidates {
 				outdated := w.apply(c)
 				if outdated && r.lender != nil {
@@ -188,18 +191,35 @@ func (r *Router) Commit(tx *feed.Tx) map[*Tracker]bool {
 	return affected
 }
 
-func (x *index) candidates(c change, out map[*watcher]struct{}) {
-	if c.Old == nil && c.New == nil {
-		x.postings.collect(everyWatcher, out)
-		return
-	}
-	x.postings.collect(posting(byKey, c.key), out)
-	for on := range x.layouts {
-		if c.Old != nil {
-			x.postings.collect(x.postingOf(on, c.Old, withoutRows), out)
+// Routes reports whether [Router.Commit] would pass a change to any tracker.
+func (r *Router) Routes(ch feed.Change) bool {
+	for _, x := range r.tables[ch.Table.Identity()] {
+		for p := range x.postingsOf(changeOf(ch, x.table, nil)) {
+			if _, filed := x.postings[p]; filed {
+				return true
+			}
 		}
-		if c.New != nil {
-			x.postings.collect(x.postingOf(on, c.New, everyWatcher), out)
+	}
+	return false
+}
+
+// postingsOf yields the postings of the watchers that a change may concern.
+func (x *index) postingsOf(c change) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		if c.Old == nil && c.New == nil {
+			yield(everyWatcher)
+			return
+		}
+		if !yield(posting(byKey, c.key)) {
+			return
+		}
+		for on := range x.layouts {
+			if c.Old != nil && !yield(x.postingOf(on, c.Old, withoutRows)) {
+				return
+			}
+			if c.New != nil && !yield(x.postingOf(on, c.New, everyWatcher)) {
+				return
+			}
 		}
 	}
 }

@@ -46,7 +46,7 @@ func (s *Store) changeOf(inc *include, q *query.Query, ch *feed.Change) (c chang
 	if ch.Table.Identity() != q.Table.Identity() {
 		return c, false
 	}
-	order, fits := layout.Of(q.Table, ch.Table)
+	c, fits := changeIn(q.Table, ch)
 	if !fits || ch.Old == nil && ch.New == nil {
 		if ch.Op == feed.Truncate && inc.plan.Proof != nil { // Results revoke by their retired proofs.
 			for _, emptied := range inc.allCells() {
@@ -56,17 +56,27 @@ func (s *Store) changeOf(inc *include, q *query.Query, ch *feed.Change) (c chang
 		s.retireAll(inc, !fits)
 		return c, false
 	}
+	return c, !c.leaves(q.Reads)
+}
+
+// changeIn returns a change in the columns of a table. fits is false if the table was altered.
+func changeIn(t *row.Table, ch *feed.Change) (c change, fits bool) {
+	order, fits := layout.Of(t, ch.Table)
+	if !fits {
+		return c, false
+	}
 	c.old = order.Apply(ch.Old)
 	c.now = order.Apply(ch.New)
-	if c.now == nil {
-		c.key = q.Table.KeyOf(c.old)
-		return c, true
+	switch {
+	case c.now != nil:
+		c.key = t.KeyOf(c.now)
+	case c.old != nil:
+		c.key = t.KeyOf(c.old)
 	}
-	c.key = q.Table.KeyOf(c.now)
 	if ch.Op == feed.Update && c.old == nil {
 		c.old = slices.Repeat(row.Row{row.AbsentValue()}, len(c.now))
 	}
-	return c, !c.leaves(q.Reads)
+	return c, true
 }
 
 // leaves reports whether the change is an update that is known to keep some columns.
@@ -101,8 +111,7 @@ func (s *Store) applyRelated(inc *include, c change) {
 	}
 	born := c.old == nil && len(q.Nested) > 0 && s.isFirstVersion(q.Table)
 	for _, candidate := range inc.candidates(c.now) {
-		unused := candidate.level.retired && inc.plan.Proof == nil // A new row of a proof can revoke.
-		if candidate.group.stale || unused || unmoved && !inc.uncounted[candidate] {
+		if unmoved && !inc.uncounted[candidate] || !candidate.mayTake(c.now) {
 			continue
 		}
 		switch verdict := candidate.accepts(c.now); {
@@ -114,6 +123,19 @@ func (s *Store) applyRelated(inc *include, c change) {
 			s.markStale(candidate)
 		}
 	}
+}
+
+// mayTake reports whether a cell follows new rows, and has not ended before this one. That is
+// cheaper to find out than what its conditions say.
+func (c *cell) mayTake(r row.Row) bool {
+	g, inc := c.group, c.level.include
+	unused := c.level.retired && inc.plan.Proof == nil // A new row of a proof can revoke.
+	if g.stale || unused {
+		return false
+	}
+	q := inc.Query
+	hasEnd := !g.complete && !folded(inc.nested) && len(g.rows) > 0 && q.Order != nil
+	return !hasEnd || !r.Complete(q.Reads) || q.Order.Compare(g.rows[len(g.rows)-1].row, r) >= 0
 }
 
 // firstInUse returns a cell that is not retired, or nil. A retired cell may have missed changes.
@@ -182,17 +204,28 @@ func (c *cell) accepts(r row.Row) query.Truth {
 	if !r.Complete(inc.Query.Filter) {
 		return query.Unknown
 	}
-	verdict := c.scope.sets.Match(r)
-	if inc.Through && (inc.plan.Junction == nil || inc.unlinked[c]) {
-		verdict = min(verdict, query.Unknown)
-	}
-	if verdict == query.False || inc.linksSuffice || inc.Through && !inc.plan.ReadsParent {
+	verdict := c.pairsWith(r)
+	if verdict == query.False { // The rules cost more.
 		return verdict
 	}
-	if !inc.plan.Decided {
+	if inc.Through && (inc.plan.Junction == nil || inc.unlinked[c]) {
 		verdict = query.Unknown
 	}
-	return min(verdict, c.relates(r))
+	return min(verdict, c.scope.sets.Match(r))
+}
+
+// pairsWith is the part of [cell.accepts] that depends on the cell's parent.
+func (c *cell) pairsWith(r row.Row) query.Truth {
+	inc := c.level.include
+	switch {
+	case inc.linksSuffice || inc.Through && !inc.plan.ReadsParent:
+		return query.True
+	case !r.Complete(inc.Query.Filter):
+		return query.Unknown
+	case !inc.plan.Decided:
+		return min(query.Unknown, c.relates(r))
+	}
+	return c.relates(r)
 }
 
 // relates says whether a row meets the include's conditions for the cell's parent, apart from those

@@ -73,6 +73,7 @@ type Store struct {
 
 	// Of the present step, which is a transaction or the adoption of a draft.
 	tx       *feed.Tx
+	sifted   bool // tx lacks the changes that no cell needed before it
 	removals map[row.Name]bool  // the tables in which tx removes rows; nil until it is needed
 	edited   [][]*cell          // by depth
 	changes  map[*cell][]Change // in a cell and below it
@@ -104,6 +105,7 @@ func (s *Store) Cells() int { return s.cells }
 // result, and [Store.Commit] ends it.
 func (s *Store) Begin(tx *feed.Tx) {
 	s.tx = tx
+	s.sifted = false
 	s.removals = nil
 	for tracker := range s.router.Commit(tx) {
 		sc := tracker.Owner.(*scope)
@@ -162,8 +164,12 @@ func (s *Store) publishEdited() (touched []*Lease) {
 	return touched
 }
 
-// isFirstVersion reports whether a row that the transaction inserts cannot have existed before it.
+// isFirstVersion reports whether a row that the transaction inserts cannot have existed before it,
+// so that the transaction has all rows that refer to it.
 func (s *Store) isFirstVersion(table *row.Table) bool {
+	if s.sifted {
+		return false
+	}
 	if s.removals == nil {
 		s.removals = map[row.Name]bool{}
 		for _, ch := range s.tx.Changes {

@@ -78,11 +78,15 @@ func TestNewSubscriberWaitsForARereadButNotForever(t *testing.T) {
 type lagging struct {
 	feed.Database
 	feed.Sink
-	gate sync.RWMutex
+	gate    sync.RWMutex
+	sifting *sifting // may be nil
 }
 
 func (l *lagging) Run(ctx context.Context, sink feed.Sink) error {
 	l.Sink = sink
+	if l.sifting != nil {
+		return l.Database.Run(ctx, siftingSink{l})
+	}
 	return l.Database.Run(ctx, l)
 }
 

@@ -37,8 +37,10 @@ type database struct {
 
 // open returns an adapter of the application's database. Writes to SQLite go through the adapter,
 // which then need not poll for them.
-func open(t testing.TB, of *app.Database) *database {
-	opened := of.Open(app.OpenOptions{})
+func open(t testing.TB, of *app.Database) *database { return openWith(t, of, app.OpenOptions{}) }
+
+func openWith(t testing.TB, of *app.Database, opts app.OpenOptions) *database {
+	opened := of.Open(opts)
 	file, isSQLite := opened.(*sqlite.Database)
 	if !isSQLite {
 		return &database{opened, t, func(sql string) error { return of.Try("SET LOCAL deadlock_timeout = 20; " + sql) }}

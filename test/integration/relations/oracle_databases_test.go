@@ -21,6 +21,10 @@ type opener func(t testing.TB, seed uint64) *database
 
 // openTemporaryPostgres drops its database after the test, because a long run makes hundreds.
 func openTemporaryPostgres(t testing.TB, _ uint64) *database {
+	return open(t, temporaryPostgres(t))
+}
+
+func temporaryPostgres(t testing.TB) *app.Database {
 	url := testenv.Postgres(t)
 	t.Cleanup(func() {
 		ctx := context.Background()
@@ -34,7 +38,7 @@ func openTemporaryPostgres(t testing.TB, _ uint64) *database {
 			return err == nil
 		})
 	})
-	return openPostgres(t, url)
+	return app.PostgresAt(t, url)
 }
 
 // openSQLiteForSeed has every third seed write as another program does that leaves foreign keys

@@ -44,6 +44,10 @@ func runTrials(t *testing.T, names []string, run func(tr *trial, seed uint64, ro
 		"postgres":   {openTemporaryPostgres, handWritten},
 		"translated": {openTemporaryPostgres, translated},
 		"evaluated":  {openTemporaryPostgres, evaluated},
+
+		"sqlite-sifted":    {openSiftedSQLite, handWritten},
+		"postgres-sifted":  {openSiftedPostgres, handWritten},
+		"evaluated-sifted": {openSiftedPostgres, evaluated},
 	}
 	for _, name := range names {
 		variant := variants[name]
@@ -74,6 +78,7 @@ type trialCounts struct {
 	Resumes          int
 	Verdicts         int // of row guards
 	Audits           int
+	SiftedChanges    int // of transactions that were too large to deliver
 	Comparisons      int // of a maintained result, a fresh read and the database
 	NonEmpty         int // comparisons with rows
 }
@@ -93,6 +98,7 @@ type trial struct {
 	e, fresh      *engine
 	feed          *lagging
 	failing       *failingShared          // nil unless shared results fail
+	sifting       *sifting                // nil unless transactions are too large to deliver
 	obstruction   func() (release func()) // of the next round
 	publishing    sync.RWMutex            // locked: no frame is published
 	proofRows     int                     // see [fewProofRows]
@@ -179,7 +185,7 @@ func (tr *trial) prepare(queries func() []query.Definition) {
 
 func (tr *trial) startEngines() {
 	t := tr.t
-	tr.feed = &lagging{Database: fewProofRows{tr.db.Database, tr.proofRows}}
+	tr.feed = &lagging{Database: fewProofRows{tr.db.Database, tr.proofRows}, sifting: tr.sifting}
 	tr.e = &engine{t: t}
 	tr.lingers = tr.IntN(2) == 0
 	options := live.Options{
