@@ -129,7 +129,7 @@ func (s *sieve) reachesEntry(e *Engine, ch feed.Change) (reaches bool) {
 type views struct {
 	// changes are matched with the entries of their tables.
 	changes []feed.Change
-	// indexed is for watches and includes. It has the same changes, with the old rows that memory has.
+	// indexed is for watches and includes. Its changes also have the old rows that memory has.
 	indexed *feed.Tx
 	// whole is for everything else. It equals indexed, unless a sieve has picked the changes.
 	whole *feed.Tx

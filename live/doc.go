@@ -44,7 +44,8 @@
 //
 // An entry is read again instead of applying a transaction that has more than 2,048 changes for it
 // plus twice its limit, or that the feed could not deliver ([feed.Invalidate]). It keeps its epoch,
-// and publishes the difference, if there is one.
+// and publishes the difference, if there is one. From such a transaction, the feeds of PostgreSQL
+// and SQLite let the engine pick the changes that its entries need, which spares them the read.
 //
 // An entry of a query with subqueries is read together with the inner rows that it depends on
 // ([query.Watch]). They decide about changes of its own table, and a change of them leads to a

@@ -228,7 +228,7 @@ type dependents struct {
 	choosers map[*plan]*chooser
 	counters map[*plan]*counter
 	cuts     []*cut
-	sieve    *sieve // nil unless a transaction that is too large is arriving
+	sieve    *sieve          // nil unless a transaction that is too large is arriving
 	outdated []outdatedEntry // by the present transaction
 	waiting  sync.WaitGroup  // cuts that wait for the feed, choosers and counters
 }

@@ -54,7 +54,8 @@ type Options struct {
 	Timeout time.Duration
 	// MaxTransaction bounds the changes of one transaction, in bytes as the server sends them. A
 	// larger transaction resets the feed. For a [feed.InvalidatingSink], such as live queries, it
-	// bounds their size in memory, and only the tables written are read again. Zero means 64 MiB.
+	// bounds their size in memory, and only the tables written are invalidated. Live queries keep
+	// up to as many bytes of the changes that they need instead. Zero means 64 MiB.
 	MaxTransaction int
 	// TimestampsUTC reads and writes columns of type timestamp as instants in UTC, as most
 	// ORMs do. Reads and writes then run in the time zone UTC.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqlitelog"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
 )

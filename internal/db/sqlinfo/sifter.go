@@ -6,7 +6,7 @@ import "github.com/tidewire/tidewire/live/feed"
 // that is too large to deliver. The feed still commits that transaction with one [feed.Invalidate]
 // for each table, and the sink uses what it has picked where it can.
 type Sifter interface {
-	// Sift gets all changes of tx in their order, in one or more calls on the goroutine of the sink.
+	// Sift gets all changes of tx in their order, in one or more calls on the sink's goroutine.
 	// It returns false when it wants no more of them: because those that it needs take over
 	// maxBytes, or because one has no rows. A feed that has to stop early passes such a change.
 	//

@@ -2,9 +2,11 @@ package relations_test
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -55,13 +57,20 @@ func TestEachFrameIsAStateWhenTransactionsAreTooLarge(t *testing.T) {
 	})
 }
 
-// openSiftedSQLite and openSiftedPostgres deliver no transaction whole, or only the smallest.
+// siftedFrom returns a limit for transactions that lets none pass whole, or only the smallest.
+func siftedFrom(seed uint64) int {
+	if seed%4 == 0 {
+		return 1000
+	}
+	return 1
+}
+
 func openSiftedSQLite(t testing.TB, seed uint64) *database {
-	return openWith(t, app.NewDatabase(t, app.SQLite), app.OpenOptions{MaxTransaction: 1 + int(seed%2)*1000})
+	return openWith(t, app.NewDatabase(t, app.SQLite), app.OpenOptions{MaxTransaction: siftedFrom(seed)})
 }
 
 func openSiftedPostgres(t testing.TB, seed uint64) *database {
-	return openWith(t, temporaryPostgres(t), app.OpenOptions{MaxTransaction: 1 + int(seed%2)*1000})
+	return openWith(t, temporaryPostgres(t), app.OpenOptions{MaxTransaction: siftedFrom(seed)})
 }
 
 // sifting lets a test stand between a feed and the engine while a large transaction arrives.
@@ -71,6 +80,29 @@ type sifting struct {
 	changes  atomic.Int64
 	// next is called once, after the engine has sifted the next changes.
 	next atomic.Pointer[func()]
+	// While gate is locked, reads stop between their snapshot and their first statement.
+	gate sync.RWMutex
+	held atomic.Int32
+}
+
+// holdReads stops reads until release is called, or the test ends.
+func (s *sifting) holdReads(t testing.TB) (release func()) {
+	s.gate.Lock()
+	release = sync.OnceFunc(s.gate.Unlock)
+	t.Cleanup(release)
+	return release
+}
+
+func (l *lagging) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	return l.Database.Read(ctx, func(snapshot feed.Snapshot) error {
+		if s := l.sifting; s != nil {
+			s.held.Add(1)
+			s.gate.RLock()
+			s.held.Add(-1)
+			s.gate.RUnlock()
+		}
+		return f(snapshot)
+	})
 }
 
 type siftingSink struct{ *lagging }
@@ -90,7 +122,7 @@ func (s siftingSink) Sift(tx *feed.Tx, changes []feed.Change, _ int) bool {
 
 // holdReadsUntilSifting lets the reads in progress return while a transaction arrives.
 func (tr *trial) holdReadsUntilSifting() (release func()) {
-	releaseReads := tr.e.holdReads()
+	releaseReads := tr.sifting.holdReads(tr.t)
 	var skipped int
 	var step func()
 	skips := tr.IntN(4)
@@ -113,16 +145,25 @@ func (tr *trial) holdReadsUntilSifting() (release func()) {
 // batch returns a transaction that often changes one row several times.
 func (w *workspace) batch() string {
 	var statements []string
-	for range pick(w.Rand, 1, 1, 2) {
-		statements = append(statements, pick(w.Rand, w.transaction, w.transaction, w.wander, w.wander, w.newIssue)())
+	for range pick(w.Rand, 1, 2, 3) {
+		statements = append(statements, pick(w.Rand, w.transaction, w.transaction, w.wander, w.wander, w.backfill, w.newIssue)())
 	}
 	return strings.Join(statements, "; ")
 }
 
-// wander moves a row from parent to parent, so that it may enter a result and leave it again.
+// someIDs returns a condition for a third of a table's ordinary rows.
+func (w *workspace) someIDs() string { return fmt.Sprint("id < 200 AND id % 3 = ", w.IntN(3)) }
+
+// backfill changes a column in many rows.
+func (w *workspace) backfill() string {
+	table, column := pick(w.Rand, entityTables...), pick(w.Rand, dataColumns...)
+	return w.update(table, column, w.value(table, column), w.someIDs())
+}
+
+// wander moves rows from parent to parent, so that they may enter a result and leave it again.
 func (w *workspace) wander() string {
-	ref := pick(w.Rand, references...)
-	byID := fmt.Sprint("id = ", w.id(ref.table))
+	ref := pick(w.Rand, references[:6]...) // Those of junctions may be part of a key.
+	byID := pick(w.Rand, fmt.Sprint("id = ", w.id(ref.table)), w.someIDs())
 	var statements []string
 	for range pick(w.Rand, 2, 3) {
 		statements = append(statements, w.update(ref.table, ref.column, fmt.Sprint(1+w.IntN(initialRows(ref.target))), byID))

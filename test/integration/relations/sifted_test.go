@@ -27,7 +27,7 @@ func startSifting(t *testing.T, of *app.Database) (*database, *engine, *sifting)
 		INSERT INTO message SELECT i, CASE WHEN i <= 300 THEN 1 ELSE 9 END, '' FROM n`)
 	hooks := &sifting{maxBytes: 10_000}
 	e := &engine{t: t}
-	e.Engine = run(t, live.Options{Database: gated{&lagging{Database: db.Database, sifting: hooks}, &e.gate, &e.held}, Linger: -1})
+	e.Engine = run(t, live.Options{Database: &lagging{Database: db.Database, sifting: hooks}, Linger: -1})
 	for _, table := range []string{"channel", "message", "reaction"} {
 		check(t, e.DeclareEntity(live.Entity{Name: table, From: table}))
 	}
@@ -36,6 +36,9 @@ func startSifting(t *testing.T, of *app.Database) (*database, *engine, *sifting)
 	for _, def := range []query.Definition{
 		{Name: "plain", Entity: "message", Where: "channel_id = $p", Order: "id DESC", Limit: 2, Columns: id},
 		{Name: "ruled", Entity: "message", Where: "channel_id = $p AND channel_id " + own, Order: "id DESC", Limit: 2, Columns: id, Include: map[string]query.Include{
+			"reactions": {Count: "reaction", By: "message_id"},
+		}},
+		{Name: "nested", Entity: "message", Where: "channel_id = $p", Order: "id DESC", Limit: 2, Columns: id, Include: map[string]query.Include{
 			"reactions": {Count: "reaction", By: "message_id"},
 		}},
 		{Name: "sidebar", Entity: "channel", Where: "id " + own, Order: "id", Include: map[string]query.Include{
@@ -106,22 +109,22 @@ func TestLargeTransactionRevokes(t *testing.T) {
 func TestReadThatLacksALargeTransactionIsRepeated(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]string{
-		"plain": "[{id:299},{id:298}]",
-		"ruled": "[{id:299,reactions:0},{id:298,reactions:0}]",
+		"plain":  "[{id:299},{id:298}]",
+		"nested": "[{id:299,reactions:0},{id:298,reactions:0}]",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			of := app.NewDatabase(t, app.Postgres) // Only its feed can pass a read without a probe.
 			db, e, hooks := startSifting(t, of)
 			must(e.Compiled(t.Context(), name))
-			release := e.holdReads()
+			release := hooks.holdReads(t)
 			var en *live.Entry
 			opened := make(chan struct{})
 			go func() {
 				defer close(opened)
 				en = e.open(name, `{"p":1}`, 1)
 			}()
-			e.awaitHeldRead()
+			testenv.Eventually(t, "the read", func() bool { return hooks.held.Load() > 0 })
 			check(t, e.CatchUp(t.Context()))
 			join := func() {
 				reads := e.Stats().Reads
