@@ -1123,6 +1123,43 @@ paths:
                 allOf: [{$ref: "#/components/schemas/List"}]
                 properties: {items: {type: array, items: {$ref: "#/components/schemas/Connection"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/queries/{name}/results:
+    get:
+      summary: List the ten open results of a query whose reads have taken longest
+      description: "Roles: read, admin."
+      operationId: listResults
+      security: [{key: []}]
+      parameters:
+        - {name: name, in: path, required: true, schema: {type: string}}
+      responses:
+        "200":
+          description: The most expensive first.
+          content:
+            application/json:
+              schema:
+                allOf: [{$ref: "#/components/schemas/List"}]
+                properties: {items: {type: array, items: {$ref: "#/components/schemas/AdminResult"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/writes:
+    get:
+      summary: List recently applied mutations
+      description: "Roles: read, admin."
+      operationId: listWrites
+      security: [{key: []}]
+      parameters:
+        - {name: actor, in: query, schema: {type: string}, description: "The id of an actor."}
+        - {name: entity, in: query, schema: {type: string}}
+        - {name: row, in: query, schema: {type: string}, description: "A primary key. Separate its columns by commas."}
+        - {$ref: "#/components/parameters/Limit"}
+      responses:
+        "200":
+          description: Newest first, each with the rows that match.
+          content:
+            application/json:
+              schema:
+                allOf: [{$ref: "#/components/schemas/List"}]
+                properties: {items: {type: array, items: {$ref: "#/components/schemas/AdminWrite"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/operations:
     get:
       summary: List operations that take or took over a second
@@ -1539,9 +1576,32 @@ components:
         missed: {type: integer}
         behind: {type: boolean}
         missingClaims: {type: array, items: {type: string}, description: "Claims that the query's SQL reads and the actor lacks."}
+        input: {type: string, description: "The query's input as JSON. Roles: read, admin."}
+        asActor: {type: string, description: "The parameter actor for explain. Roles: read, admin."}
+    AdminResult:
+      type: object
+      properties:
+        node: {type: string}
+        actor: {type: string, description: "One of its subscribers."}
+        asActor: {type: string, description: "The parameter actor for explain."}
+        input: {type: string, description: "As JSON."}
+        subscribers: {type: integer}
+        reads: {type: integer}
+        readMs: {type: number}
+        sql: {type: string, description: "The statement for its rows, with literals in place of parameters."}
+    AdminWrite:
+      type: object
+      properties:
+        time: {type: string, format: date-time}
+        node: {type: string}
+        actor: {type: string}
+        mutation: {type: string}
+        rows: {type: array, items: {type: object, properties: {entity: {type: string}, key: {type: string, description: "As JSON."}}}}
+        omitted: {type: integer, description: "The number of rows beyond the first 100."}
     AdminOperation:
       type: object
       properties:
+        inputs: {type: array, items: {type: string}, description: "As JSON, cut to 512 bytes. Roles: read, admin."}
         node: {type: string}
         kind: {type: string, description: "Such as mutation, query, guard, row guard, document load or document save."}
         name: {type: string}

@@ -53,6 +53,7 @@ type Entry struct {
 	id       string
 	ident    ident
 	expiry   expiry
+	cost     readCost
 
 	deniedAt atomic.Uint64 // the version with which a denial has begun, or zero
 

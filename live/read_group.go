@@ -19,7 +19,7 @@ import (
 
 const (
 	stallTime = 50 * time.Millisecond
-	// maxOpeners bounds the actors that a slow read names.
+	// maxOpeners bounds the actors, and the inputs, that a slow read names.
 	maxOpeners = 16
 )
 
@@ -56,7 +56,7 @@ func (r *reads) serve(ctx context.Context, group *readGroup, stalled *sync.WaitG
 
 // readTracked reads and releases a group, as one operation.
 func (r *reads) readTracked(ctx context.Context, group *readGroup) {
-	subject := activity.Subject{Kind: activity.Query, Name: group.t.def.Name, Actors: group.openers}
+	subject := activity.Subject{Kind: activity.Query, Name: group.t.def.Name, Actors: group.openers, Inputs: group.inputs}
 	if group.t.verdictOnly {
 		subject.Kind = activity.RowGuard
 		subject.Name = group.t.entity
@@ -133,4 +133,12 @@ func (g *readGroup) openers() (ids []string) {
 		}
 	}
 	return ids
+}
+
+// inputs returns the parameters of the group's entries, which include the claims that they read.
+func (g *readGroup) inputs() (texts []string) {
+	for _, w := range g.waits[:min(maxOpeners, len(g.waits))] {
+		texts = append(texts, w.en.ident.text)
+	}
+	return slices.Compact(texts)
 }

@@ -88,6 +88,7 @@ func (r *reads) ask(ctx context.Context, s feed.Snapshot, b *readBatch) (time.Du
 	err := b.questions[0].readings[0].res.strategy.load(ctx, r, s, b)
 	took := time.Since(began)
 	r.e.timed(b, began)
+	b.chargeEntries(took)
 	for _, rd := range b.readings() {
 		rd.cost = b.share(took)
 	}

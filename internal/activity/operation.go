@@ -1,9 +1,9 @@
 // Package activity follows a node's operations while they run, so that an operator can see what
-// they wait for. It never holds an input or the text of a statement.
+// they wait for. It never logs an input or the key of a row.
 //
 // An [Operation] travels in a context. Whatever makes it wait names the [Phase], and the [Tracker]
-// keeps the newest 1,000 operations that took over a second. All methods are safe for concurrent
-// use, and a nil operation ignores them.
+// keeps the newest 1,000 operations that took over a second, and as many applied mutations. All
+// methods are safe for concurrent use, and a nil operation ignores them.
 package activity
 
 import (
@@ -62,6 +62,8 @@ type Subject struct {
 	// Actors returns who waits for the operation. It is called only if that is slow, and may be
 	// nil.
 	Actors func() []string
+	// Inputs likewise returns the inputs of the operation as JSON.
+	Inputs func() []string
 }
 
 // Actor returns the [Subject.Actors] for one id, which is empty for an anonymous client.
@@ -175,6 +177,7 @@ func (op *Operation) Continue(earlier Record) {
 type Record struct {
 	Kind, Name string
 	Actors     []string
+	Inputs     []string
 	Began      time.Time
 	Phase      Phase
 	Times      Times
@@ -186,7 +189,7 @@ type Record struct {
 	streaks   streaks
 }
 
-// State returns the record without its actors.
+// State returns the record without its actors and inputs.
 func (op *Operation) State() Record {
 	if op == nil {
 		return Record{}
@@ -200,11 +203,27 @@ func (op *Operation) State() Record {
 	return r
 }
 
-func (s Subject) actors() []string {
-	if s.Actors == nil {
-		return nil
+// describe adds the actors and the inputs to a record.
+func (s Subject) describe(r *Record) {
+	if s.Actors != nil {
+		r.Actors = s.Actors()
 	}
-	return s.Actors()
+	if s.Inputs != nil {
+		for _, input := range s.Inputs() {
+			r.Inputs = append(r.Inputs, Clip(input))
+		}
+	}
+}
+
+// maxTextBytes bounds each text that a record keeps.
+const maxTextBytes = 512
+
+// Clip cuts a text to 512 bytes, which then keep none of its memory.
+func Clip(s string) string {
+	if len(s) > maxTextBytes {
+		return strings.ToValidUTF8(s[:maxTextBytes], "") + "…"
+	}
+	return s
 }
 
 // Suspend ends an operation without a record, because another will continue it.

@@ -33,6 +33,7 @@ type Tracker struct {
 	mu        sync.Mutex // guards below
 	running   map[*Operation]struct{}
 	finished  []Record
+	writes    []Write
 	sighted   map[string]time.Time // by comment: when its blockers were last seen, or looked for
 	lingering time.Time            // when an attempt was last asked to linger
 }
@@ -88,7 +89,7 @@ func (t *Tracker) keep(s Subject, r Record, err error) {
 	if r.Times.Total() < Slow {
 		return
 	}
-	r.Actors = s.actors()
+	s.describe(&r)
 	r.Outcome = t.outcomeOf(err)
 	t.total.Add(1)
 	t.report("slow operation", r)
@@ -123,7 +124,7 @@ func (t *Tracker) operations() []*Operation {
 func (t *Tracker) Running(age time.Duration) (records []Record) {
 	for _, op := range t.operations() {
 		if r := op.State(); r.Times.Total() >= age {
-			r.Actors = op.actors()
+			op.describe(&r)
 			// Nobody should be told to end a transaction that the operation has long got past.
 			if r.Phase != Lock && time.Since(r.blockedAt) > 2*sightingLasts {
 				r.Blockers = nil

@@ -214,6 +214,37 @@ describe('the console', { timeout: SLOW }, () => {
     await shows(page).toContain('API key')
   })
 
+  it('says which result is expensive, why a row is missing, and who has changed it', async () => {
+    const lead = { sub: 'lead' }
+    await subscribe(`queries/issue/events?input=${encodeURIComponent(JSON.stringify({ id: MARKUP }))}`, lead)
+    await post('mutations/createIssue', sign(lead), { input: { id: '4', project: '0', title: 'Allowed' } })
+    const page = await open(`${server.url}/console/#/queries/issue`)
+    await signIn(page, 'admin')
+    await shows(page).toMatch(/Most expensive open results.* ms\s+\{"id":"1"\}\s+lead/s)
+    await page.locator('li', { hasText: '{"id":"1"}' }).getByText('SQL').click()
+    await shows(page).toMatch(/SELECT .*"id" = '1'/s)
+    await inspect(page, 'results')
+
+    await follow(page, 'lead')
+    await shows(page).toContain(`issue {"id":"${MARKUP}"}`)
+    await inspect(page, 'subscriptions')
+    await page.locator('td', { hasText: MARKUP }).getByRole('link', { name: 'Explain a row' }).click()
+    await expect.poll(() => page.getByLabel('Input').inputValue(), PATIENT).toBe(`{"id":"${MARKUP}"}`)
+    await page.getByLabel('Primary key').fill('"4"')
+    await press(page, 'Explain')
+    await shows(page).toContain('does not match')
+    await inspect(page, 'explained')
+
+    await follow(page, 'Mutations')
+    await page.getByLabel('Primary key').fill('5')
+    await press(page, 'Find')
+    await shows(page).toContain('None among the last')
+    await page.getByLabel('Primary key').fill('4')
+    await press(page, 'Find')
+    await shows(page).toMatch(/Recently applied.*lead.*createIssue.*issue "4"/s)
+    await inspect(page, 'applied')
+  })
+
   it('signs in once with a link, and explains a rejected token', async () => {
     const link = execFileSync(inject('binary'), ['console', '--url', server.url], {
       env: { TIDEWIRE_KEY: key('view') },

@@ -250,7 +250,7 @@ func (ms *Mutations) run(ctx context.Context, c client, in keyedRequest) (_ *ans
 	if in.SentAgoMs < 0 {
 		return nil, wire.Errorf(wire.CodeBodyInvalid, "sentAgoMs must not be negative")
 	}
-	ctx, op := ms.track(ctx, in.Name, c.actor)
+	ctx, op := ms.track(ctx, in.Name, in.Input, c.actor)
 	defer func() { op.End(err) }()
 	leaveQueue := op.Enter(activity.Queue)
 	leave, err := ms.running.enter(ctx, c.name)

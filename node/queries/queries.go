@@ -35,6 +35,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/latency"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
+	"github.com/tidewire/tidewire/internal/node/resultcost"
 	"github.com/tidewire/tidewire/internal/ratelog"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/live"
@@ -67,6 +68,9 @@ type Query struct {
 
 // Config is what [Queries] need. All of it is required, unless a field says otherwise.
 type Config struct {
+	//lint:ignore U1000 resultcost.ListerOf reaches it.
+	costPoint
+
 	Database feed.Database
 	// SubquerySchema is that of [live.Options].
 	SubquerySchema string
@@ -156,6 +160,7 @@ func New(c Config) *Queries {
 	hooks.Results = &qs.results
 	hooks.Room = &qs.spares
 	qs.engine = live.New(options)
+	*resultcost.ListerOf(&qs.Config) = qs.costliest
 	*rowcheck.EngineOf(qs) = *rowcheck.EngineOf(qs.engine)
 	return qs
 }

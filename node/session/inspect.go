@@ -46,6 +46,7 @@ func (s *Session) Disconnect() { s.banish("disconnected") }
 type SubscriptionStats struct {
 	Channel string `json:"channel,omitempty"`
 	Query   string `json:"query,omitempty"`
+	Input   string `json:"input,omitempty"` // of the query, as the client sent it
 	Queued  int    `json:"queued"`
 	Missed  uint64 `json:"missed"`
 	Behind  bool   `json:"behind"` // it is catching up from a log
@@ -58,7 +59,11 @@ func (s *Session) Subscriptions(limit int) (list []SubscriptionStats, total int)
 		c, channel := p.command(), p.sub.Channel()
 		queued, missed := s.conn.Backlog(channel)
 		position, _ := s.conn.Position(channel)
-		list = append(list, SubscriptionStats{c.Channel, c.Query, queued, missed, position.Behind})
+		stats := SubscriptionStats{Channel: c.Channel, Query: c.Query, Queued: queued, Missed: missed, Behind: position.Behind}
+		if !p.channel {
+			_, stats.Input, _ = strings.Cut(p.key, "\x00")
+		}
+		list = append(list, stats)
 	}
 	return list, len(places)
 }

@@ -16,8 +16,10 @@ import (
 )
 
 var operatorKeys = auth.NewAPIKeys(map[string]auth.Identity{
-	"admin": {Subject: "admin", Claims: map[string]any{access.RoleClaim: access.RoleAdmin}},
-	"view":  {Subject: "view", Claims: map[string]any{access.RoleClaim: access.RoleView}},
+	"admin":   {Subject: "admin", Claims: map[string]any{access.RoleClaim: access.RoleAdmin}},
+	"read":    {Subject: "read", Claims: map[string]any{access.RoleClaim: access.RoleRead}},
+	"backend": {Subject: "backend"},
+	"view":    {Subject: "view", Claims: map[string]any{access.RoleClaim: access.RoleView}},
 })
 
 // adminList repeats a request until every node has replied in time.

@@ -5,6 +5,7 @@ package livehooks
 import (
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/attach"
 )
@@ -61,6 +62,18 @@ type Results[E any] struct {
 	// Unchanged returns the short checksums of a result's rows, in their order, if the rows have
 	// the checksum sum. Otherwise it returns nil.
 	Unchanged func(result E, sum string) []uint32
+	// Cost returns what the reads of a result have taken so far.
+	Cost func(result E) Cost[E]
+	// SQL returns the statement for the rows of a result, with literals in place of parameters.
+	SQL func(result E) string
+}
+
+// Cost is the work of the database for one result.
+type Cost[E any] struct {
+	Reads uint64
+	Time  time.Duration
+	// Shared is the result whose rows it shows, if any. That one has a cost of its own.
+	Shared E
 }
 
 // Room ends the subscriptions that clients only keep in case they need them again.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/node/access"
 )
 
@@ -29,6 +30,8 @@ func permissionOf(r *http.Request) permission {
 		return permission{roles: []access.Role{view, read}}
 	case "POST /v1/trace":
 		return permission{roles: []access.Role{view, read}, audited: true}
+	case "GET /v1/queries/{name}/results", "GET /v1/writes":
+		return permission{roles: []access.Role{read}, audited: true}
 	case "GET /v1/channels/{channel}/messages", "GET /v1/channels/{channel}/presence", "GET /v1/channels/{channel}/events",
 		"GET /v1/queries/{name}", "GET /v1/queries/{name}/explain", "GET /v1/queries/{name}/events", "GET /v1/row-guards/{kind}/{name}":
 		return permission{roles: []access.Role{backend, read}, audited: true}
@@ -111,7 +114,7 @@ func (a *API) record(r *http.Request, k key) {
 	}
 	e := Event{Type: r.Method, Actor: k.Name, Name: target, Address: strings.TrimPrefix(access.Address(r.RemoteAddr), "address ")}
 	if repeated := a.audit.add(e); !repeated || r.Method != http.MethodGet {
-		a.Logger.Log(r.Context(), k.level, "audit", "key", k.Name, "method", r.Method, "target", clip(target), "address", r.RemoteAddr)
+		a.Logger.Log(r.Context(), k.level, "audit", "key", k.Name, "method", r.Method, "target", activity.Clip(target), "address", r.RemoteAddr)
 	}
 }
 

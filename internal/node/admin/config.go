@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
@@ -41,7 +42,7 @@ func (c NodeConfig) rejectedWith(err error) NodeConfig {
 	if wire.AsError(err).Code == wire.CodeDatabaseUnavailable {
 		c.Code = wire.CodeDatabaseUnavailable
 	}
-	c.Error = clip(strings.ReplaceAll(err.Error(), string(c.Code)+": ", ""))
+	c.Error = activity.Clip(strings.ReplaceAll(err.Error(), string(c.Code)+": ", ""))
 	return c
 }
 

@@ -43,6 +43,9 @@ type Connection struct {
 type Subscription struct {
 	clients.Subscription
 	MissingClaims []string `json:"missingClaims,omitempty"`
+	// ShownInput and AsActor are for the roles that may read rows: see [API.asActor].
+	ShownInput string `json:"input,omitempty"`
+	AsActor    string `json:"asActor,omitempty"`
 }
 
 // idPrefix begins the ids of a holder's connections. Those of later holders sort after those of
@@ -147,14 +150,25 @@ func (a *API) showConnections(r *http.Request) (any, error) {
 	defer cancel()
 	f := filter{id: r.PathValue("connection"), actor: r.PathValue("actor")}
 	var local []Connection
+	disclosed := false
 	a.eachConnection(f, defaultLimit, maxSubscriptions, func(c Connection, open clients.Connection) {
-		for i, sub := range c.Subscriptions {
-			if sub.Query != "" {
-				c.Subscriptions[i].MissingClaims = a.Queries.MissingClaims(ctx, sub.Query, open.Actor)
+		for i := range c.Subscriptions {
+			sub := &c.Subscriptions[i]
+			if sub.Query == "" {
+				continue
+			}
+			sub.MissingClaims = a.Queries.MissingClaims(ctx, sub.Query, open.Actor)
+			if mayRead(r) {
+				sub.ShownInput = sub.Input
+				sub.AsActor = a.asActor(ctx, sub.Query, open.Actor)
+				disclosed = true
 			}
 		}
 		local = append(local, c)
 	})
+	if disclosed {
+		a.record(r, keyOf(r))
+	}
 	return a.connectionPage(r, append(local, a.slow.find(f)...), defaultLimit), nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/node/access"
@@ -15,8 +16,7 @@ import (
 )
 
 const (
-	maxEvents    = 1000 // in each log
-	maxTextBytes = 512
+	maxEvents = 1000 // in each log
 	// An event that repeats one of the last few within a minute only raises its count.
 	repeatDepth  = 8
 	repeatWindow = time.Minute
@@ -87,13 +87,6 @@ func (e *Event) repeats(o *Event) bool {
 		slices.Equal(e.Operands, o.Operands) && e.Time.Sub(o.first) < repeatWindow
 }
 
-func clip(s string) string {
-	if len(s) > maxTextBytes {
-		return strings.ToValidUTF8(s[:maxTextBytes], "") + "…"
-	}
-	return s
-}
-
 // eventLog keeps the newest events. It is safe for concurrent use.
 type eventLog struct {
 	mu     sync.Mutex
@@ -102,7 +95,7 @@ type eventLog struct {
 }
 
 func (l *eventLog) add(e Event) (repeated bool) {
-	e.Type, e.Actor, e.Name, e.Detail = clip(e.Type), clip(e.Actor), clip(e.Name), clip(e.Detail)
+	e.Type, e.Actor, e.Name, e.Detail = activity.Clip(e.Type), activity.Clip(e.Actor), activity.Clip(e.Name), activity.Clip(e.Detail)
 	e.Time, e.Count = time.Now().UTC(), 1
 	e.first = e.Time
 	l.mu.Lock()
@@ -140,10 +133,9 @@ func (l *eventLog) find(match func(*Event) bool) (found []Event) {
 // events returns the newest events of the cluster, as the request's key may see them.
 func (a *API) events(r *http.Request, local []Event, limit int) List[Event] {
 	k, node, disclosed := keyOf(r), a.node(), false
-	mayRead := k.Role.Require(access.RoleRead) == nil
 	for i := range local {
 		local[i].Node = node
-		if redacted, had := local[i].redacted(); !mayRead {
+		if redacted, had := local[i].redacted(); !mayRead(r) {
 			local[i] = redacted
 		} else if had {
 			disclosed = true

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/failing"
@@ -64,5 +65,5 @@ func causeOf(r *http.Request, f failing.Failure) string {
 	if refused && refusal.Reason == mutation.Raised && keyOf(r).Role.Require(access.RoleRead) != nil {
 		return "a trigger raised an error, which is in the server log"
 	}
-	return clip(f.Err.Error())
+	return activity.Clip(f.Err.Error())
 }

@@ -21,6 +21,7 @@ type Operation struct {
 	Kind   string    `json:"kind"`
 	Name   string    `json:"name"`
 	Actors []string  `json:"actors,omitempty"`
+	Inputs []string  `json:"inputs,omitempty"` // only for the roles that may read rows
 	Began  time.Time `json:"began"`
 	// A running operation has a Phase, and a finished one an Outcome.
 	Phase      string             `json:"phase,omitempty"`
@@ -75,8 +76,15 @@ func (a *API) listOperations(r *http.Request) (any, error) {
 	var local []Operation
 	for _, record := range append(a.Activity.Running(activity.Slow), a.Activity.Finished()...) {
 		if actor == "" || slices.Contains(record.Actors, actor) {
-			local = append(local, a.operationOf(record))
+			op := a.operationOf(record)
+			if mayRead(r) {
+				op.Inputs = record.Inputs
+			}
+			local = append(local, op)
 		}
+	}
+	if slices.ContainsFunc(local, func(op Operation) bool { return op.Inputs != nil }) {
+		a.record(r, keyOf(r))
 	}
 	l := gather(a, r, first(local))
 	l.Items = first(l.Items)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/rejection"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
@@ -21,7 +22,7 @@ func (a *API) TokenRejected(remote, token, reason string) {
 		Type: "authenticate", Code: wire.CodeSocketUnauthenticated, Unverified: true,
 		Address: strings.TrimPrefix(access.Address(remote), "address "),
 		Message: "The credential was rejected.",
-		Rule:    clip(cmp.Or(strings.TrimPrefix(reason, auth.ErrDenied.Error()+": "), "denied by the application's authenticator")),
+		Rule:    activity.Clip(cmp.Or(strings.TrimPrefix(reason, auth.ErrDenied.Error()+": "), "denied by the application's authenticator")),
 	}
 	if remote == "" {
 		e.Code = wire.CodeAuthRefreshRefused

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/dialect"
 	"github.com/tidewire/tidewire/node/session"
@@ -25,7 +26,7 @@ const (
 type subject struct{ actor, connection string }
 
 func (s subject) matches(e *Event) bool {
-	return s.actor != "" && clip(s.actor) == e.Actor || s.connection != "" && s.connection == e.Connection
+	return s.actor != "" && activity.Clip(s.actor) == e.Actor || s.connection != "" && s.connection == e.Connection
 }
 
 // traces records the commands and replies of chosen subjects. While there are none, a command costs

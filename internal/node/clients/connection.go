@@ -49,4 +49,6 @@ type Subscription struct {
 	Missed   uint64 `json:"missed"`
 	// Behind says that the subscription is catching up from a log.
 	Behind bool `json:"behind"`
+	// Input is that of a query, as JSON. Not every role may see it.
+	Input string `json:"-"`
 }

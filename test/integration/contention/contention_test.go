@@ -45,13 +45,15 @@ func TestEachFaultIsNamedWithItsCause(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, w *world) {
 		w.want("POST", "/v1/trace?actor=invoices0", "", "")
 		end := w.beginFaults()
-		shown := w.await("/v1/findings", causes...) + w.await("/v1/operations?actor=ann", `"name":"report0"`, `"name":"order0"`)
+		findings := w.await("/v1/findings", causes...)
+		operations := w.await("/v1/operations?actor=ann", `"name":"report0"`, `"name":"order0"`)
 		w.await("/v1/queries", `"runningMs":\d{4}`)
 		w.await("/v1/operations?actor=invoices0", "billing")
 		end()
-		shown += w.await("/v1/operations?actor=invoices0", `"outcome":"ok"`, "billing")
+		operations += w.await("/v1/operations?actor=invoices0", `"outcome":"ok"`, "billing", `"inputs":[^]]*secret input`)
 		w.await("/v1/trace?actor=invoices0", `"durationMs":\d{4}`)
-		log := w.log.String()
+		// An administrator sees the inputs of operations, but no statement of another program.
+		shown, log := findings+strings.ReplaceAll(operations, "secret input", ""), w.log.String()
 		if !strings.Contains(log, "kind=mutation name=invoices actor=invoices") || strings.Contains(shown+log, "secret") {
 			t.Errorf("the log lacks the mutation, or data is shown:\n%s\n%s", log, shown)
 		}

@@ -83,7 +83,7 @@ func (h *Holder) Describe(s *session.Session, subscriptions int) clients.Connect
 	described, total := s.Subscriptions(subscriptions)
 	c.SubscriptionCount = total
 	for _, d := range described {
-		one := clients.Subscription{Channel: d.Channel, Query: d.Query, Queued: d.Queued, Missed: d.Missed, Behind: d.Behind}
+		one := clients.Subscription{Channel: d.Channel, Query: d.Query, Input: d.Input, Queued: d.Queued, Missed: d.Missed, Behind: d.Behind}
 		if name, isStream := strings.CutPrefix(d.Channel, wire.StreamPrefix); isStream {
 			one.Channel = ""
 			one.Stream = name

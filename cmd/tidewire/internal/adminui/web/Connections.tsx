@@ -8,6 +8,7 @@ import {
   Badge,
   Card,
   dateTime,
+  ExplainLink,
   Facts,
   Link,
   ListTable,
@@ -39,7 +40,13 @@ const KINDS = ['channel', 'query', 'document', 'stream', 'object'] as const
 const kindOf = (subscription: Subscription) => KINDS.find((kind) => subscription[kind] !== undefined)
 
 function SubscriptionName({ of }: { of: Subscription }) {
-  if (of.query) return <Link to="queries" name={of.query} />
+  if (of.query)
+    return (
+      <span>
+        <Link to="queries" name={of.query} /> {of.input && <code>{of.input}</code>}{' '}
+        {of.asActor && <ExplainLink query={of.query} of={of} />}
+      </span>
+    )
   if (of.channel) return <Link to="channels" name={of.channel} />
   return of.document ?? of.stream ?? of.object
 }

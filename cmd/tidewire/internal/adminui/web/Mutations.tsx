@@ -1,11 +1,14 @@
-import { usePoll } from './api.js'
+import { useContext } from 'react'
+import { Role, usePoll } from './api.js'
 import { Events } from './Events.js'
 import { Card, ListTable, mean, number } from './parts.js'
 import type { List, Mutation, TraceEvent } from './types.js'
+import { Writes } from './Writes.js'
 
 export function Mutations() {
   const list = usePoll<List<Mutation>>('mutations')
   const failures = usePoll<List<TraceEvent>>('rejections?type=mutate&limit=50')
+  const mayRead = useContext(Role) !== 'view'
   return (
     <>
       <Card title="Calls since start">
@@ -24,6 +27,7 @@ export function Mutations() {
       <Card title="Recent rejections and failures">
         <Events list={failures} empty="No rejections or failures." />
       </Card>
+      {mayRead ? <Writes /> : <p className="muted">Listing applied mutations needs a key with the read role.</p>}
     </>
   )
 }

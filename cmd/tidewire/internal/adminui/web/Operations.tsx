@@ -53,6 +53,7 @@ function Entry({ operation }: { operation: Operation }) {
       <p className="muted">
         {phases.join(', ')}, on node {operation.node}
       </p>
+      {operation.inputs && <pre>{operation.inputs.join('\n')}</pre>}
       {operation.blockers?.map((blocker) => (
         <BlockedBy key={blocker.process} blocker={blocker} />
       ))}

@@ -2,6 +2,7 @@ import { useContext, useState } from 'react'
 import { call, describe, type Polled, Role, url, usePoll } from './api.js'
 import { Explained, ROW_REASONS } from './Explained.js'
 import { Alert, Badge, Card, duration, Facts, Link, ListTable, Loaded, mean, number } from './parts.js'
+import { Results } from './Results.js'
 import { Tail } from './Tail.js'
 import type { Explanation, List, Query } from './types.js'
 
@@ -36,9 +37,11 @@ export function Queries() {
   )
 }
 
-function Explain({ query }: { query: Query }) {
-  const [actor, setActor] = useState('{"id":"","claims":{}}')
-  const [input, setInput] = useState(JSON.stringify(Object.fromEntries((query.inputs ?? []).map((name) => [name, '']))))
+/** `given` has the actor and the input of the subscription whose link has led here, if any. */
+function Explain({ query, given }: { query: Query; given: URLSearchParams }) {
+  const emptyInput = JSON.stringify(Object.fromEntries((query.inputs ?? []).map((name) => [name, ''])))
+  const [actor, setActor] = useState(given.get('actor') ?? '{"id":"","claims":{}}')
+  const [input, setInput] = useState(given.get('input') ?? emptyInput)
   const [row, setRow] = useState('')
   const [result, setResult] = useState<Polled<Explanation>>({})
   const [tail, setTail] = useState('')
@@ -82,7 +85,7 @@ function Explain({ query }: { query: Query }) {
   )
 }
 
-function Details({ of: q }: { of: Query }) {
+function Details({ of: q, given }: { of: Query; given: URLSearchParams }) {
   const mayRead = useContext(Role) !== 'view'
   return (
     <>
@@ -99,6 +102,8 @@ function Details({ of: q }: { of: Query }) {
         />
         {q.reason && <p className="muted">{q.reason}</p>}
       </Card>
+      {mayRead && <Explain query={q} given={given} />}
+      {mayRead && <Results query={q.name} />}
       <Card title="Plan">
         <Alert text={q.error} />
         {q.plan && <pre>{q.plan.join('\n')}</pre>}
@@ -113,17 +118,17 @@ function Details({ of: q }: { of: Query }) {
           </ul>
         )}
       </Card>
-      {mayRead ? <Explain query={q} /> : <p className="muted">Explaining a row needs a key with the read role.</p>}
+      {!mayRead && <p className="muted">Explaining a row, and listing results, needs a key with the read role.</p>}
     </>
   )
 }
 
-export function QueryDetail({ name }: { name: string }) {
+export function QueryDetail({ name, given }: { name: string; given: URLSearchParams }) {
   const list = usePoll<List<Query>>('queries')
   const query = list.data?.items.find((q) => q.name === name)
   return (
     <Loaded list={list} empty="No queries are declared.">
-      {() => (query ? <Details of={query} /> : <p>No query has this name.</p>)}
+      {() => (query ? <Details of={query} given={given} /> : <p>No query has this name.</p>)}
     </Loaded>
   )
 }

@@ -22,7 +22,7 @@ function listen(type: string, listener: () => void): () => void {
 const onNavigation = (listener: () => void) => listen('hashchange', listener)
 
 function route(hash: string): [section: string, title: string, screen: ReactNode] {
-  const [, path, encoded = ''] = hash.split('/')
+  const [, path, encoded = '', given = ''] = hash.split('/')
   const name = new URLSearchParams(`name=${encoded}`).get('name') ?? '' // tolerates bad escapes
   switch (name && path) {
     case 'channels':
@@ -32,7 +32,7 @@ function route(hash: string): [section: string, title: string, screen: ReactNode
     case 'actors':
       return ['Connections', `Actor ${name}`, <ClientDetail key={hash} kind="actor" name={name} />]
     case 'queries':
-      return ['Queries', `Query ${name}`, <QueryDetail key={hash} name={name} />]
+      return ['Queries', `Query ${name}`, <QueryDetail key={hash} name={name} given={new URLSearchParams(given)} />]
   }
   const [title, Screen] = Object.entries(SECTIONS).find(([title]) => title.toLowerCase() === path) ?? [
     'Overview',

@@ -17,6 +17,11 @@ export function ActorLink({ id }: { id: string | undefined }) {
   return id ? <Link to="actors" name={id} /> : <span className="muted">anonymous</span>
 }
 
+/** Opens a query with its form for explaining a row filled in. */
+export function ExplainLink({ query, of }: { query: string; of: { asActor?: string; input?: string } }) {
+  return <a href={url`#/queries/${query}/actor=${of.asActor ?? ''}&input=${of.input ?? ''}`}>Explain a row</a>
+}
+
 export function Badge({ tone, children }: { tone: 'good' | 'warning' | 'critical' | 'muted'; children: ReactNode }) {
   return <span className={`badge ${tone}`}>{children}</span>
 }

@@ -44,6 +44,8 @@ export interface Subscription {
   missed: number
   behind: boolean
   missingClaims?: string[]
+  input?: string
+  asActor?: string
 }
 
 export interface Connection {
@@ -94,6 +96,26 @@ export interface Query {
   plan?: string[]
   advice?: { problem: string; fix: string; urgent: boolean }[]
   error?: string
+}
+
+export interface Result {
+  node: string
+  actor: string
+  asActor: string
+  input: string
+  subscribers: number
+  reads: number
+  readMs: number
+  sql: string
+}
+
+export interface Write {
+  time: string
+  node: string
+  actor: string
+  mutation: string
+  rows?: { entity: string; key: string }[]
+  omitted?: number
 }
 
 export interface Explanation {
@@ -159,6 +181,7 @@ export interface Operation {
   kind: string
   name: string
   actors?: string[]
+  inputs?: string[]
   began: string
   phase?: string
   outcome?: string

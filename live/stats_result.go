@@ -1,0 +1,68 @@
+package live
+
+import (
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/livehooks"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/query"
+)
+
+// chargeEntries adds the time of a batch to the costs of its entries. Each pays for the statement
+// of its own rows, and for an equal part of all others.
+func (b *readBatch) chargeEntries(took time.Duration) {
+	common := took
+	for _, q := range b.questions {
+		common -= q.readings[0].cost
+	}
+	for _, rd := range b.readings() {
+		rd.en.cost.reads.Add(1)
+		rd.en.cost.time.Add(uint64(rd.cost + b.share(max(0, common))))
+	}
+}
+
+// costOf implements [livehooks.Results.Cost].
+func costOf(en *Entry) livehooks.Cost[*Entry] {
+	return livehooks.Cost[*Entry]{Reads: en.cost.reads.Load(), Time: time.Duration(en.cost.time.Load()), Shared: en.sharedEntry()}
+}
+
+// sqlOf implements [livehooks.Results.SQL].
+func sqlOf(en *Entry) string {
+	en.mu.Lock()
+	bound := en.bound
+	en.mu.Unlock()
+	statement, engine := bound.SQL(query.Read{}), bound.Query.Table.Engine
+	mark := sqldialect.Of(engine).ParamMark
+	var out strings.Builder
+	copied := 0
+	tokens := sqltext.Significant(statement.SQL, sqltext.DialectOf(engine))
+	for i, t := range tokens {
+		if t.Raw == mark && i+1 < len(tokens) { // The lexer knows only $ as the start of a parameter.
+			t.Raw += tokens[i+1].Raw
+		}
+		digits, isParam := strings.CutPrefix(t.Raw, mark)
+		if n, _ := strconv.Atoi(digits); isParam && n >= 1 && n <= len(statement.Args) {
+			out.WriteString(statement.SQL[copied:t.Pos] + literalOf(statement.Args[n-1]))
+			copied = t.End()
+		}
+	}
+	return out.String() + statement.SQL[copied:]
+}
+
+// literalOf returns an argument of a statement as SQL.
+func literalOf(arg any) string {
+	switch v := arg.(type) {
+	case nil:
+		return "NULL"
+	case string:
+		return sqltext.Literal(v)
+	case []byte:
+		return "x'" + hex.EncodeToString(v) + "'"
+	}
+	return fmt.Sprint("(", arg, ")") // A minus before a negative number would begin a comment.
+}
