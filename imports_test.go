@@ -223,7 +223,7 @@ var accessors = []string{
 	"exposure.GuardInputsOf", "exposure.GuardIsPublicOf", "exposure.NarrowedOf", "exposure.ResponderOf",
 	"health.Of", "inputs.RulesOf", "livehooks.Of",
 	"logbatch.AppenderOf", "logs.AnnexesOf", "mutation.narrowedOf", "objectlog.LinkOf", "offered.By", "plans.Of",
-	"requests.LinksOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",
+	"requests.LinksOf", "resultcost.ListerOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",
 	"timeformat.ObserverOf",
 }
 

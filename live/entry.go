@@ -53,7 +53,6 @@ type Entry struct {
 	id       string
 	ident    ident
 	expiry   expiry
-	cost     readCost
 
 	deniedAt atomic.Uint64 // the version with which a denial has begun, or zero
 
@@ -65,6 +64,8 @@ type Entry struct {
 	guarded   bool   // a read has failed on its rows, so the next ones use [query.Bound.Guarded]
 	holdsForm bool   // the entry counts among the users of its [form]
 	screens   uint8  // how many of the next reads are screened: see [screenedReads]
+	charged   uint32 // the reads that readTime has paid for
+	readTime  time.Duration
 	through   uint64 // of the last result
 	read      readState
 	result    *result

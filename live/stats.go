@@ -82,7 +82,7 @@ func (e *Engine) Stats() Stats {
 	}
 }
 
-// readCost is what the reads of one query, or of one entry, have taken.
+// readCost is what the reads of one query have taken.
 type readCost struct{ reads, time atomic.Uint64 }
 
 // timed accounts for a batch whose read began at a time.

@@ -21,14 +21,19 @@ func (b *readBatch) chargeEntries(took time.Duration) {
 		common -= q.readings[0].cost
 	}
 	for _, rd := range b.readings() {
-		rd.en.cost.reads.Add(1)
-		rd.en.cost.time.Add(uint64(rd.cost + b.share(max(0, common))))
+		rd.en.mu.Lock()
+		rd.en.charged++
+		rd.en.readTime += rd.cost + b.share(max(0, common))
+		rd.en.mu.Unlock()
 	}
 }
 
 // costOf implements [livehooks.Results.Cost].
 func costOf(en *Entry) livehooks.Cost[*Entry] {
-	return livehooks.Cost[*Entry]{Reads: en.cost.reads.Load(), Time: time.Duration(en.cost.time.Load()), Shared: en.sharedEntry()}
+	shared := en.sharedEntry()
+	en.mu.Lock()
+	defer en.mu.Unlock()
+	return livehooks.Cost[*Entry]{Reads: uint64(en.charged), Time: en.readTime, Shared: shared}
 }
 
 // sqlOf implements [livehooks.Results.SQL].
