@@ -109,7 +109,7 @@ func (a *audience) prepare(ctx context.Context) error {
 func (a *audience) scopeOf(ctx context.Context, name scopeName) *scope {
 	views := exposure.Views(a.shown, name.entity, name.table)
 	slices.SortStableFunc(views, func(x, y *exposure.View) int { return cmp.Compare(costOf(x), costOf(y)) })
-	ctx = dbschema.Together(ctx)
+	ctx = context.WithValue(ctx, beganKey{}, time.Now())
 	s := &scope{}
 	form := plans.AdmissionForm{IgnoresFilters: name.compares, ForList: a.w.hasList() || a.w.def.SQL != nil}
 	for _, v := range views {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
@@ -58,6 +59,10 @@ type decider struct {
 	last      atomic.Pointer[declaredQuestion]
 }
 
+// beganKey is the context key of the time at which a request began to ask several deciders. They
+// then share one read of the schema's version.
+type beganKey struct{}
+
 // declaredQuestion is a question as it compiles without row-level security.
 type declaredQuestion struct {
 	question
@@ -90,8 +95,12 @@ type decision struct {
 func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalog, error) {
 	catalog, source := d.declarations(ctx)
 	cache := plans.Of(&catalog).Schema
+	began, isTogether := ctx.Value(beganKey{}).(time.Time)
+	if !isTogether {
+		began = time.Now()
+	}
 	version := cache.Version(ctx, d.db, timing.Checks.Duration())
-	described := cache.Describe(ctx, d.db, dbschema.Since(ctx))
+	described := cache.Describe(ctx, d.db, began)
 	catalog = withDescription(ctx, catalog, described)
 	dq := d.last.Load()
 	if !dq.isFor(version, source) {

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
@@ -32,7 +33,7 @@ func (w *Write) schemaVersion(ctx context.Context, maxAge *timing.Deadline) stri
 
 // presentSchema returns a description that has all earlier migrations.
 func (w *Write) presentSchema(ctx context.Context) *dbschema.Description {
-	return w.schemaCache(ctx).Describe(ctx, w.db, dbschema.Since(ctx))
+	return w.schemaCache(ctx).Describe(ctx, w.db, time.Now())
 }
 
 // withDescription returns a catalog that answers from a description. A failed read is an outage, so

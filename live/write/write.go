@@ -70,7 +70,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/claims"
-	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
@@ -230,11 +229,7 @@ func (w *Write) replan(ctx context.Context) error {
 		return err
 	}
 	schema, ran := w.schema.Load().(string)
-	since := dbschema.Since(ctx)
-	if ran { // The description must not be older than the fingerprint.
-		since = time.Now()
-	}
-	described := w.schemaCache(ctx).Describe(ctx, w.db, since)
+	described := w.presentSchema(ctx) // It must not be older than the fingerprint.
 	if policies, err = w.withUpdatePlans(ctx, policies); err != nil {
 		return err
 	}

@@ -72,22 +72,6 @@ func (c *Cache) Describe(ctx context.Context, db feed.Database, since time.Time)
 	return d
 }
 
-// sinceKey is the context key of the time of [Together].
-type sinceKey struct{}
-
-// Together returns a context for several compilations, which then share one read of the version.
-func Together(ctx context.Context) context.Context {
-	return context.WithValue(ctx, sinceKey{}, time.Now())
-}
-
-// Since returns the time of [Together], or else the present time.
-func Since(ctx context.Context) time.Time {
-	if since, found := ctx.Value(sinceKey{}).(time.Time); found {
-		return since
-	}
-	return time.Now()
-}
-
 // Prefetch is the function [Prefetch], except that the cache shares the new description.
 func (c *Cache) Prefetch(ctx context.Context, db feed.Database, expected []row.Name) context.Context {
 	if ctx.Value(keyOf(db)) != nil { // The database may answer from that older description.

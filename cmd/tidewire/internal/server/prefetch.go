@@ -19,7 +19,25 @@ func Prefetch(ctx context.Context, db feed.Database, cfg config.Config) context.
 	if db == nil || ctx.Value(prefetchedKey{}) != nil {
 		return ctx
 	}
-	var names []row.Name
+	return context.WithValue(dbschema.Prefetch(ctx, db, declaredTables(db, cfg)), prefetchedKey{}, true)
+}
+
+// describeForCompilers is [Prefetch], except that the database itself does not answer from the
+// context. A running node that plans its policies with that context thus reads the present catalog.
+func describeForCompilers(ctx context.Context, db feed.Database, cfg config.Config) context.Context {
+	if ctx.Value(prefetchedKey{}) != nil {
+		return ctx
+	}
+	names := declaredTables(db, cfg)
+	prefetched := feed.Prefetch(ctx, db, names)
+	ctx = dbschema.Begin(ctx, db, names)
+	for _, name := range names {
+		_, _ = dbschema.In(ctx, db).Table(prefetched, name) // Whoever needs the table meets the error.
+	}
+	return ctx
+}
+
+func declaredTables(db feed.Database, cfg config.Config) (names []row.Name) {
 	for _, e := range cfg.Entities {
 		names = append(names, row.ParseName(db.Engine(), e.From))
 	}
@@ -28,5 +46,5 @@ func Prefetch(ctx context.Context, db feed.Database, cfg config.Config) context.
 			names = append(names, row.ParseName(db.Engine(), q.From))
 		}
 	}
-	return context.WithValue(dbschema.Prefetch(ctx, db, names), prefetchedKey{}, true)
+	return names
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
@@ -67,7 +66,7 @@ func (d Declared) BlockedWrites(ctx context.Context, node *tidewire.Node, db fee
 		return nil, nil
 	}
 	blocked := map[string]error{}
-	ctx = dbschema.Together(ctx)
+	ctx = describeForCompilers(ctx, db, cfg)
 	lackingRole := sync.OnceValue(func() map[string]bool { return entitiesLackingRole(node) })
 	for _, m := range d.Mutations {
 		if why := whyUndecidable(ctx, node, db, m.Mutation); why != nil {
