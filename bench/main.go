@@ -27,6 +27,7 @@
 //	storm    2,000 first reads of 100 ms each
 //	imports  one large INSERT beside the clients of another table
 //	tables   starting with 1,000 tables
+//	start    memory and CPU of a start with a generated configuration, and with ten times that
 //	pgbench  a declared update beside the same UPDATE from pgbench
 //	policy   a stranger's new membership, with 1,000 subscribers under an evaluated policy
 //
@@ -85,7 +86,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,storm,imports,tables,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,wikirestart,backfill,datatable,policy", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,storm,imports,tables,start,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,wikirestart,backfill,datatable,policy", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -152,6 +153,7 @@ func run(ctx context.Context) error {
 		{"storm", readStorm},
 		{"imports", imports},
 		{"tables", tables},
+		{"start", startUp},
 		{"pgbench", pgbench},
 		{"chat", chat},
 		{"chatzero", chatBesideZero},

@@ -24,15 +24,20 @@ func gcPercentFor(live uint64) int {
 	return int(max(largeHeapPercent, min(percent, smallHeapPercent)))
 }
 
-// paceCollector adapts Go's collector to the size of the heap until ctx ends.
-func paceCollector(ctx context.Context) {
+// paceCollector adapts Go's collector to the size of the heap until ctx ends. Compiling and
+// checking a configuration makes much garbage, so the heap gets half the room until that is done.
+func paceCollector(ctx context.Context, hasStarted func() bool) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	current := 0
 	for {
 		metrics.Read(live)
-		if percent := gcPercentFor(live[0].Value.Uint64()); percent != current {
+		percent := gcPercentFor(live[0].Value.Uint64())
+		if !hasStarted() {
+			percent /= 2
+		}
+		if percent != current {
 			debug.SetGCPercent(percent)
 			current = percent
 		}

@@ -43,14 +43,13 @@ type devInput struct {
 // describeApplication returns nil if the configuration declares nothing. The server may also have
 // the previews of --database, which are left out.
 func describeApplication(ctx context.Context, cfg config.Config, s *server.Server) *devApplication {
-	compiled := s.Declared.Queries
 	all := []devDeclaration{}
 	for _, q := range cfg.Queries {
 		d := devDeclaration{Kind: "query", Name: q.Name, Guard: q.Guard, Entity: q.Entity}
-		if i := slices.IndexFunc(compiled, func(c *query.Query) bool { return c.Definition.Name == q.Name }); i >= 0 {
-			d.Inputs = inputsOf(compiled[i])
-			for _, column := range compiled[i].Columns {
-				d.Columns = append(d.Columns, compiled[i].Table.Columns[column].Name)
+		if compiled, err := s.Node.CompiledQuery(ctx, q.Name); err == nil {
+			d.Inputs = inputsOf(compiled)
+			for _, column := range compiled.Columns {
+				d.Columns = append(d.Columns, compiled.Table.Columns[column].Name)
 			}
 		}
 		all = append(all, d)
@@ -97,7 +96,9 @@ func mutationInputs(ctx context.Context, m server.DeclaredMutation) (inputs []de
 	if m.Write == nil {
 		return nil
 	}
-	described, _ := m.Write.Inspect(ctx) // After an error, only the types of a statement are missing.
+	w := m.Trial()
+	_ = w.Prepare(ctx) // After an error, only some inputs or their types are missing.
+	described, _ := w.Inspect(ctx)
 	for _, p := range described.Params {
 		input := devInput{Name: p.Name, Type: typegen.TypeOf(p.Type), Optional: p.Optional, Null: p.Null}
 		if p.List {

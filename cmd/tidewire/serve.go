@@ -104,7 +104,7 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	defer cancel()
 	background.Go(func() { c.reloadOn(ctx, hangups, p, s, file, check) })
 	if db != nil && p.getenv("GOGC") == "" && p.getenv("GOMEMLIMIT") == "" {
-		background.Go(func() { paceCollector(ctx) })
+		background.Go(func() { paceCollector(ctx, monitor.HasChecked) })
 	}
 	return s.Run(ctx, p.stdout)
 }

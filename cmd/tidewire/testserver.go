@@ -230,7 +230,7 @@ func (t *testServer) start(ctx context.Context) (*testFacts, error) {
 		return nil, context.Cause(starting)
 	}
 	t.url, err = t.listen(server.NewHTTPServer(t.cfg, s.Node, logger))
-	mutations := describeMutations(t.cfg, s.Declared.Mutations, db.Engine())
+	mutations := describeMutations(ctx, t.cfg, s.Declared.Mutations, db.Engine())
 	var monitor checks.Monitor
 	monitor.Check(ctx, s, t.cfg, checks.LogTo(logger))
 	t.running.Go(func() {

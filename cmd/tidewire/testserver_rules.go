@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,12 +23,12 @@ type testMutation struct {
 	Keys   []string `json:"keys,omitempty"`
 }
 
-func describeMutations(cfg config.Config, declared []server.DeclaredMutation, engine row.Engine) map[string]testMutation {
+func describeMutations(ctx context.Context, cfg config.Config, declared []server.DeclaredMutation, engine row.Engine) map[string]testMutation {
 	all := map[string]testMutation{}
 	for _, m := range declared {
 		described := testMutation{Rules: append([]string{"guard: " + m.Guard}, mutationRules(cfg, m.Mutation)...)}
-		if m.Write != nil && m.Entity != "" && m.Insert == nil && m.Upsert == nil {
-			d := m.Write.Describe()
+		if w := m.Trial(); w != nil && m.Entity != "" && m.Insert == nil && m.Upsert == nil && w.Prepare(ctx) == nil {
+			d := w.Describe()
 			var tests []string
 			for i, column := range d.Key { // The inputs for the key come first.
 				tests = append(tests, fmt.Sprintf("%s = $%d", sqltext.Quote(column), i+1))

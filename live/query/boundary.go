@@ -241,7 +241,7 @@ func (c *compiler) watchPendingRows() {
 		n.collate = t.collate
 		n.clock = &notPassed
 		pending.kids = append(pending.kids, n)
-		inner.terms = append(inner.terms, term{Column: own.table.Columns[t.column], sql: []any{t.clock}})
+		inner.terms = append(inner.terms, term{Column: &own.table.Columns[t.column], sql: []any{t.clock}})
 		inner.Filter = inner.Filter.With(t.column)
 	}
 	inner.where = conjunction([]*node{inner.where, pending})

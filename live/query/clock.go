@@ -23,7 +23,7 @@ type clock struct {
 
 // clock compiles $now for the comparison with a column.
 func (c *compiler) clock(now, column syntax.Operand) syntax.Operand {
-	col := c.q.terms[column.Term].Column
+	col := *c.q.terms[column.Term].Column
 	k := clock{format: "$" + now.Text, typ: wide(col.Type), denies: c.denies}
 	plans.Of(c.q).ReadsClock = true
 	if now.Shift != nil {

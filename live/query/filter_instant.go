@@ -30,7 +30,7 @@ func isInstant(raw json.RawMessage) bool {
 
 // compareInstants makes a leaf read its column as instants, which only the database does.
 func (c *compiler) compareInstants(n *node) *node {
-	column := c.q.terms[n.col].Column
+	column := *c.q.terms[n.col].Column
 	n.instants = timeformat.ReaderOf(column)
 	n.instants.Precision = time.Millisecond
 	return c.rerun(n, "column %s: the database reads its values as instants", column.Name)

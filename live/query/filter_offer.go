@@ -170,13 +170,13 @@ func (c *compiler) offerSort(listed string) error {
 		return err
 	}
 	key := keys[0]
-	switch term := q.terms[key.Column].Column; {
+	switch term := *q.terms[key.Column].Column; {
 	case term.Name != name:
 		return fmt.Errorf("write it as clients see it: %s", term.Name)
 	case !q.isTerm(key) && !slices.Contains(q.Columns, key.Column):
 		return errors.New("the query does not show the column, and a sort would reveal it")
 	}
-	if err := checkComparable(q.terms[key.Column].Column); err != nil {
+	if err := checkComparable(*q.terms[key.Column].Column); err != nil {
 		return err
 	}
 	q.offer.sort = with(q.offer.sort, name, sortColumn{key: key, sql: sql, nullsLast: name != listed})

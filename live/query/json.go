@@ -166,7 +166,7 @@ func (q *Query) Orderings() map[string]*Ordering {
 func (q *Query) ordering(keys []row.OrderKey) *Ordering {
 	o := &Ordering{Engine: q.Table.Engine.String()}
 	for _, k := range withoutSpellings(keys) {
-		c := q.terms[k.Column].Column
+		c := *q.terms[k.Column].Column
 		key := OrderingKey{Column: c.Name, Desc: k.Desc, Bytes: k.Bytes, Nulls: "last"}
 		if by, included := q.includeKeys[k.Column]; included && by.nested.Kind == "one" {
 			key.Include = by.nested.Name
@@ -210,7 +210,7 @@ func (q *Query) describeLeaf(n *node) *PredicateNode {
 		out.Op, exact = strings.Replace(out.Op, "like", "substring", 1), false
 	}
 	if n.col >= 0 {
-		c := q.terms[n.col].Column
+		c := *q.terms[n.col].Column
 		out.Column = c.Name
 		// In the JSON of such a cell, a text cannot be told from the value that it spells.
 		exact = exact && (c.Type.Kind != row.JSON || n.op == opIsNull || n.op == opNotNull)

@@ -136,7 +136,7 @@ func (q *Query) checkCursor(keys []row.OrderKey) error {
 		return fmt.Errorf("an order has at most %d columns, with the primary key", maxCursorKeys)
 	}
 	for _, k := range keys {
-		switch c := q.terms[k.Column].Column; {
+		switch c := *q.terms[k.Column].Column; {
 		case !q.isTerm(k) && !slices.Contains(q.Columns, k.Column):
 			return fmt.Errorf("column %s is hidden, and a cursor would reveal it: show it, or order by another", c.Name)
 		case c.Type.Kind == row.JSON || c.Type.Kind == row.Array:
@@ -156,7 +156,7 @@ func (c *compiler) cursor() (parts []*node) {
 	columns := len(withoutSpellings(c.q.order))
 	for i, k := range slices.Backward(c.q.order) {
 		null := c.q.Definition.window.nulls>>i&1 == 1
-		if col := c.q.terms[k.Column].Column; !null && i < columns {
+		if col := *c.q.terms[k.Column].Column; !null && i < columns {
 			typ := wide(col.Type)
 			c.q.params = append(c.q.params, param{name: cursorParam(col), typ: typ, known: true, used: true, stored: true, spec: Param{Max: MaxInput}})
 		}
@@ -170,7 +170,7 @@ func (c *compiler) cursor() (parts []*node) {
 
 // past compares one key with the cursor's, in the direction of the order.
 func (c *compiler) past(k row.OrderKey, o op, null bool) *node {
-	col := c.q.terms[k.Column].Column
+	col := *c.q.terms[k.Column].Column
 	leaf := func(o op) *node {
 		n := c.leaf(o)
 		n.col = c.use(syntax.Operand{Term: k.Column})
@@ -282,7 +282,7 @@ func (q *Query) takeWindow(given values) (w Window, err error) {
 		return w, errors.New("an order by relevance has no cursor: its list ends at the largest window")
 	}
 	for i, k := range order {
-		switch c := q.terms[k.Column].Column; {
+		switch c := *q.terms[k.Column].Column; {
 		case from[c.Name] == nil, string(from[c.Name]) == "null" && c.NotNull:
 			return w, fmt.Errorf("from needs a value for %s", c.Name)
 		case string(from[c.Name]) == "null":

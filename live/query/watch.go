@@ -60,14 +60,13 @@ func (q *Query) planWatches() {
 		rest = append(rest, own)
 	}
 	for len(rest) > 0 {
-		var best *Watch
-		most := -1
+		var best watchDraft
 		for _, s := range rest {
-			if w, score := q.watch(s, facts[s]); score >= most {
-				best, most = w, score
+			if draft := q.draftWatch(s, facts[s]); draft.score >= best.score {
+				best = draft
 			}
 		}
-		q.watches = append(q.watches, best)
+		q.watches = append(q.watches, q.finishWatch(best))
 		rest = slices.DeleteFunc(rest, func(s *source) bool { return s == best.source })
 	}
 	for i, w := range q.watches {
@@ -145,13 +144,34 @@ func collectFacts(n *node, known []*node, facts map[*source][]*node) {
 // watch plans the watch of a source, after those that are planned already. A higher score means
 // fewer rows.
 func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
-	w = &Watch{source: s, Guarded: s.index > 0 && slices.ContainsFunc(q.accessRules, func(a accessRule) bool { return a.source == s })}
-	own := map[int]int{}
+	draft := q.draftWatch(s, facts)
+	return q.finishWatch(draft), draft.score
+}
+
+// watchDraft is a watch without its query, which is enough to compare it with others.
+type watchDraft struct {
+	*Watch
+	where *node
+	score int
+}
+
+func (q *Query) draftWatch(s *source, facts []*node) watchDraft {
+	w := &Watch{source: s, Guarded: s.index > 0 && slices.ContainsFunc(q.accessRules, func(a accessRule) bool { return a.source == s })}
+	own := make(map[int]int, len(s.table.Columns))
 	for i := range s.table.Columns {
 		own[s.base+i] = i
 	}
 	restricted := q.restrict(w, facts, own)
 	where := restricted.withoutTautologies()
+	w.Selective = pinned(restricted, -1, false) || s.derived != nil
+	return watchDraft{w, where, bit(pinsKey(where, s.table)) + bit(pinned(where, -1, true)) + bit(w.Selective)}
+}
+
+func (q *Query) finishWatch(draft watchDraft) *Watch {
+	s, where := draft.source, draft.where
+	if where == unrestricted {
+		where = conjunction(nil)
+	}
 	inner := &Query{Definition: Definition{Name: q.Definition.Name}, Table: s.table, where: where, dnf: disjunctiveForm(where), Filter: columnsOf(where, nil), Reads: s.reads, sparse: true}
 	inner.addSource(s.table).derived = s.derived
 	plans.Of(inner).Negated = s.negated
@@ -161,13 +181,15 @@ func (q *Query) watch(s *source, facts []*node) (w *Watch, score int) {
 	if timeless(where) && s.derived == nil {
 		plans.Of(inner).Implies = boundImplies
 	}
-	w.Query, w.Selective = inner, pinned(restricted, -1, false) || s.derived != nil
-	return w, bit(inner.isKeyed()) + bit(w.isNarrowed()) + bit(w.Selective)
+	draft.Query = inner
+	return draft.Watch
 }
 
 // isKeyed reports whether parameters name the primary keys of the query's rows.
-func (q *Query) isKeyed() bool {
-	return !slices.ContainsFunc(q.Table.Key, func(k int) bool { return !pinned(q.where, k, true) })
+func (q *Query) isKeyed() bool { return pinsKey(q.where, q.Table) }
+
+func pinsKey(where *node, t *row.Table) bool {
+	return !slices.ContainsFunc(t.Key, func(k int) bool { return !pinned(where, k, true) })
 }
 
 // isNarrowed reports whether an input or the actor narrows each branch of the watch's condition.
@@ -263,8 +285,15 @@ func (q *Query) restrict(w *Watch, facts []*node, known map[int]int) *node {
 			parts = append(parts, n)
 		}
 	}
+	if parts == nil {
+		return unrestricted
+	}
 	return conjunction(parts)
 }
+
+// unrestricted is the constant TRUE, which most branches of a rule are for most tables. It is
+// shared, so no finished watch has it.
+var unrestricted = conjunction(nil)
 
 // localLeaf rewrites a leaf for the table of a source. It returns nil if that is not possible.
 func (q *Query) localLeaf(s *source, f *node, known map[int]int) *node {

@@ -13,7 +13,7 @@ import (
 
 // view is a query over an entity, or an include of the entity in a query.
 type view struct {
-	query    config.Query
+	query    *config.Query
 	columns  []string // empty means all
 	where    string   // with those of the includes on its way
 	included bool
@@ -35,7 +35,8 @@ func viewsOf(cfg config.Config, entity string) (views []view) {
 			addIncludes(v, inc.Include)
 		}
 	}
-	for _, q := range cfg.Queries {
+	for i := range cfg.Queries {
+		q := &cfg.Queries[i]
 		if q.Entity != entity && !includesEntity(q.Include, entity) {
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
@@ -28,7 +29,11 @@ const (
 type Monitor struct {
 	cancel  context.CancelFunc // of the present pass; nil before the first
 	running sync.WaitGroup
+	checked atomic.Bool
 }
+
+// HasChecked reports whether a pass over the database has ended. Any goroutine may call it.
+func (m *Monitor) HasChecked() bool { return m.checked.Load() }
 
 // Check replaces the findings of a server by those of the configuration that it now has, and passes
 // each to announce. When it returns, those of the file are there. The others follow on another
@@ -48,6 +53,7 @@ func (m *Monitor) Check(ctx context.Context, s *server.Server, cfg config.Config
 			return
 		}
 		d.follow(ctx, func() []finding.Finding {
+			defer m.checked.Store(true)
 			return slices.Concat(ofFile, ofRunning(ctx, s, cfg, declared))
 		})
 	})

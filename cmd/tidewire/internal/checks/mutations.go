@@ -56,7 +56,7 @@ func (x *examination) mutationRisks(ctx context.Context) {
 		if m.Write == nil {
 			continue
 		}
-		warnings, err := m.Write.Warnings(ctx)
+		warnings, err := m.Trial().Warnings(ctx)
 		if err != nil {
 			x.failDatabase(err)
 			continue

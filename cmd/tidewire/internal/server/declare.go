@@ -25,9 +25,10 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Declared are the queries and the writes of a configuration, as they were compiled.
+// Declared are the queries and the writes of a configuration, as they were compiled. That of a
+// [Server] has no queries, because its node keeps them: see [Declared.Served].
 type Declared struct {
-	whole     map[string]*query.Query // a query for all of each entity
+	tables    map[string]*row.Table // by entity
 	entities  map[string]tidewire.Entity
 	Queries   []*query.Query
 	Mutations []DeclaredMutation
@@ -40,14 +41,25 @@ type Declared struct {
 // DeclaredMutation is a mutation with the write that it was compiled to, if it is one.
 type DeclaredMutation struct {
 	config.Mutation
+	// Write is not prepared in the declarations of a [Server], unless it takes locks.
 	Write *write.Write
+	// blank makes a copy of Write that is not prepared. It is nil if Write is prepared.
+	blank func() *write.Write
+}
+
+// Trial returns a write that the caller may prepare without the server keeping its plans.
+func (m DeclaredMutation) Trial() *write.Write {
+	if m.blank == nil {
+		return m.Write
+	}
+	return m.blank()
 }
 
 // plainWrites returns each mutation once for each insert, update or delete that it may do.
 func (d Declared) plainWrites() (plain []DeclaredMutation) {
 	for _, m := range d.Mutations {
 		for _, single := range m.PlainWrites() {
-			plain = append(plain, DeclaredMutation{single, m.Write})
+			plain = append(plain, DeclaredMutation{Mutation: single, Write: m.Write})
 		}
 	}
 	return plain
@@ -79,7 +91,7 @@ func (d Declared) Rights() map[row.Name][]string {
 			}
 		case m.Insert != nil:
 			rights[table] = append(rights[table], "INSERT")
-			for _, c := range d.whole[m.Entity].Table.Columns {
+			for _, c := range d.tables[m.Entity].Columns {
 				if _, set := m.Insert[c.Name]; !set && strings.HasPrefix(c.Default, "nextval(") {
 					rights[table] = append(rights[table], "USAGE")
 				}
@@ -97,11 +109,19 @@ func (d Declared) Rights() map[row.Name][]string {
 // their tables. It returns an error for each declaration that was refused. Without a database it
 // declares nothing that needs one, and only checks what it can.
 func DeclareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg config.Config) (d Declared, refused []error) {
-	d, refused = declareAll(ctx, node, db, cfg, nil)
+	var queries, plans []*query.Query
+	d, refused = declareAll(ctx, node, db, cfg, nil, func(compiled, plan *query.Query) {
+		queries, plans = append(queries, compiled), append(plans, plan)
+	})
+	d.Queries, d.Plans = queries, plans
 	return d, append(refused, d.applyRowSecurity(ctx, node, cfg)...)
 }
 
-func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg config.Config, backend *app.Authorizer) (d Declared, refused []error) {
+// declareAll passes each valid query to keep. If that is nil, the result has nothing compiled that
+// the node has too.
+func declareAll(
+	ctx context.Context, node *tidewire.Node, db feed.Database, cfg config.Config, backend *app.Authorizer, keep func(compiled, plan *query.Query),
+) (d Declared, refused []error) {
 	env, err := newGuards(backend)
 	if err != nil {
 		return d, []error{err}
@@ -133,7 +153,7 @@ func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg 
 	}
 	d.entities = map[string]tidewire.Entity{}
 	whole := map[string]*query.Query{} // a query for all of each entity; refused entities have none
-	d.whole = whole
+	d.tables = map[string]*row.Table{}
 	for i, e := range cfg.Entities {
 		all, entity, err := declareEntity(ctx, node, db, catalog, e)
 		if err != nil {
@@ -141,6 +161,9 @@ func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg 
 			continue
 		}
 		whole[e.Name], d.entities[e.Name] = all, entity
+		if all != nil {
+			d.tables[e.Name] = all.Table
+		}
 	}
 	for i, q := range cfg.Queries {
 		all, known := whole[q.Entity]
@@ -150,8 +173,8 @@ func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg 
 		compiled, plan, err := declareQuery(ctx, env, node, db, catalog, q, all, celrules.ClaimsRead(cfg.Policies(q)...))
 		if err != nil {
 			refuse(err, "queries", i, q.Name)
-		} else if compiled != nil {
-			d.Queries, d.Plans = append(d.Queries, compiled), append(d.Plans, plan)
+		} else if compiled != nil && keep != nil {
+			keep(compiled, plan)
 		}
 	}
 	var caller *app.Caller
@@ -167,60 +190,68 @@ func declareAll(ctx context.Context, node *tidewire.Node, db feed.Database, cfg 
 		}) {
 			continue // the entity was refused, not the mutation
 		}
-		w, err := d.declareMutation(ctx, env, node, db, catalog, m, caller)
-		if err != nil {
+		declared := DeclaredMutation{Mutation: m}
+		if err := d.declareMutation(ctx, env, node, db, catalog, &declared, caller); err != nil {
 			refuse(err, "mutations", i, m.Name)
-		} else {
-			d.Mutations = append(d.Mutations, DeclaredMutation{m, w})
+			continue
 		}
+		if keep != nil || declared.Write == nil || declared.Write.Locks() != nil {
+			declared.blank = nil
+		}
+		declared.Write = declared.Trial()
+		d.Mutations = append(d.Mutations, declared)
 	}
 	d.Exposure = rowguard.LinkOf(node).Exposure
 	refused = append(refused, verifyDocuments(ctx, db, cfg, d.entities)...)
 	return d, append(refused, verifyRowGuards(ctx, node, cfg, d.entities)...)
 }
 
-// declareMutation declares a mutation. It returns the write that it was compiled to, if it is one.
-func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewire.Node, db feed.Database, catalog query.Catalog, m config.Mutation, caller *app.Caller) (*write.Write, error) {
+// declareMutation declares a mutation. It notes the write that it was compiled to, if it is one.
+func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewire.Node, db feed.Database, catalog query.Catalog, m *DeclaredMutation, caller *app.Caller) error {
 	guard, err := env.compile("mutate", m.Name, m.Guard, celrules.MutationActions)
 	if err != nil {
-		return nil, fmt.Errorf("guard: %w", err)
+		return fmt.Errorf("guard: %w", err)
 	}
 	declared := tidewire.Mutation{Name: m.Name, Aliases: m.Aliases, Guard: guard, Input: m.Inputs(), Webhooks: webhookTypes(m.Webhooks)}
-	require, err := requirementOf(ctx, db, catalog, m)
+	require, err := requirementOf(ctx, db, catalog, m.Mutation)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if require != nil {
 		declared.Require = m.Require
 	}
 	if m.Call != "" {
 		declared.Run = app.Mutation{Caller: caller, Path: m.Call}
-		return nil, node.Mutation(declared)
+		return node.Mutation(declared)
 	}
 	if db == nil {
-		return nil, nil
+		return nil
 	}
 	declared.Write = m.Definition()
 	if !slices.ContainsFunc(m.PlainWrites(), func(w config.Mutation) bool { return d.entities[w.Entity].Policy != nil }) {
 		declared.Claims = env.claims(m.Guard)
 	}
 	if err := node.Mutation(declared); err != nil {
-		return nil, err
+		return err
 	}
-	w, err := write.NewSteps(m.Name, *declared.Write, d.entity, db)
-	if err == nil {
+	if _, err := write.NewSteps(m.Name, *declared.Write, d.entity, db); err != nil {
+		return err
+	}
+	m.blank = func() *write.Write {
+		w, _ := write.NewSteps(m.Name, *declared.Write, d.entity, db) // It has just succeeded.
 		w.UseRequirement(require)
 		w.UseCatalog(func(context.Context) query.Catalog { return catalog })
-		err = w.Prepare(ctx)
-		if err == nil {
-			err = exposure.ResponderOf(w).CheckWhere(ctx, rowguard.LinkOf(node).Exposure)
-		}
-		err = markOutage(db, err)
+		return w
+	}
+	m.Write = m.blank()
+	err = m.Write.Prepare(ctx)
+	if err == nil {
+		err = exposure.ResponderOf(m.Write).CheckWhere(ctx, rowguard.LinkOf(node).Exposure)
 	}
 	if err != nil {
-		return w, err
+		return markOutage(db, err)
 	}
-	return w, usage.Check(m.InputRules(), declared.Write, w)
+	return usage.Check(m.InputRules(), declared.Write, m.Write)
 }
 
 // requirementOf compiles the condition of a mutation. It returns nil if there is none, or if there

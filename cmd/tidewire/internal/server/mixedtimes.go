@@ -28,8 +28,8 @@ func (d Declared) MixedTimes(ctx context.Context, db feed.Database) (found []fin
 	}
 	seen := map[row.Name][]string{}
 	plain := d.plainWrites()
-	for _, entity := range slices.Sorted(maps.Keys(d.whole)) {
-		t := d.whole[entity].Table
+	for _, entity := range slices.Sorted(maps.Keys(d.tables)) {
+		t := d.tables[entity]
 		for _, c := range t.Columns {
 			stamped := slices.ContainsFunc(plain, func(m DeclaredMutation) bool {
 				return m.Entity == entity && writesNow(m.Mutation, c) || sqlWritesNow(m.SQL, t, c)

@@ -97,7 +97,7 @@ func (s *Server) stage(ctx context.Context, cfg config.Config, db feed.Database)
 	if err := declare(node, cfg, nil, s.app); err != nil {
 		return nil, Declared{}, err
 	}
-	declared, rejected := declareAll(ctx, node, db, cfg, s.app)
+	declared, rejected := declareAll(ctx, node, db, cfg, s.app, nil)
 	return node, declared, errors.Join(rejected...)
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/write"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -45,15 +44,21 @@ func (d *Declared) applyRowSecurity(ctx context.Context, node *tidewire.Node, cf
 	return refused
 }
 
-// Served returns the queries of a configuration as a running node has compiled them, with their
+// Served adds the queries of a configuration as a running node has compiled them, with their
 // policies. It leaves out those that the node has beside them, such as the previews of dev.
 func (d Declared) Served(ctx context.Context, node *tidewire.Node, cfg config.Config) (Declared, error) {
-	undeclared := func(q *query.Query) bool {
-		return !slices.ContainsFunc(cfg.Queries, func(own config.Query) bool { return own.Name == q.Definition.Name })
+	var refused []error
+	for _, declared := range cfg.Queries {
+		q, err := node.CompiledQuery(ctx, declared.Name)
+		switch {
+		case err == nil:
+			d.Queries, d.Plans = append(d.Queries, q), append(d.Plans, q)
+		case errors.Is(err, live.ErrRefused):
+			refused = append(refused, config.Errorf("query %q: %s", declared.Name, reason(err, declared.Name)))
+		case !errors.Is(err, live.ErrUnknown): // An unknown query waits for a restart.
+			return d, fmt.Errorf("%w: %w", ErrUnreachable, err)
+		}
 	}
-	d.Queries = slices.DeleteFunc(slices.Clone(d.Queries), undeclared)
-	d.Plans = slices.DeleteFunc(slices.Clone(d.Plans), undeclared)
-	refused := d.applyRowSecurity(ctx, node, cfg)
 	return d, errors.Join(refused...)
 }
 

@@ -119,7 +119,7 @@ func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *St
 	if err := declare(node, cfg, dev, s.app); err != nil {
 		return nil, err
 	}
-	declared, refused := declareAll(ctx, node, db, cfg, s.app)
+	declared, refused := declareAll(ctx, node, db, cfg, s.app, nil)
 	if len(refused) > 0 {
 		return nil, errors.Join(refused...)
 	}

@@ -23,18 +23,18 @@ const CodeTimeMismatch = "MUTATION_TIME_FORMAT"
 // read is skipped.
 func (d Declared) TimeMismatches(ctx context.Context, db feed.Database) (found []finding.Finding) {
 	for _, m := range d.plainWrites() {
-		whole := d.whole[m.Entity]
-		if db == nil || whole == nil || !sqldialect.Of(db.Engine()).DynamicTypes {
+		table := d.tables[m.Entity]
+		if db == nil || table == nil || !sqldialect.Of(db.Engine()).DynamicTypes {
 			continue
 		}
-		for _, c := range whole.Table.Columns {
+		for _, c := range table.Columns {
 			written := impliedTimeFormat(m.Mutation, c)
 			if written == "" {
 				continue
 			}
-			if stored := storedTimeFormat(ctx, db, whole.Table, c); stored != "" && stored != written {
+			if stored := storedTimeFormat(ctx, db, table, c); stored != "" && stored != written {
 				found = append(found, finding.Warn(CodeTimeMismatch, m.Name,
-					fmt.Sprintf("mutation %q: %s.%s holds times as %s, but would get %s", m.Name, whole.Table.Table, c.Name, stored, written),
+					fmt.Sprintf("mutation %q: %s.%s holds times as %s, but would get %s", m.Name, table.Table, c.Name, stored, written),
 					fmt.Sprintf("set %s: %s", c.Name, stored)))
 			}
 		}
