@@ -17,7 +17,7 @@ type tidewireScreen struct {
 	user     int
 	requests map[string]string   // the subscribe frame of each view
 	viewOf   map[string]string   // by qid
-	frames   map[string][][]byte // of each view, since its last snapshot
+	frames   map[string][][]byte // of each view
 }
 
 func (tidewireProtocol) newScreen(app application, user int) screenProtocol {
@@ -73,7 +73,7 @@ func (t *tidewireScreen) receive(frame []byte) (update, error) {
 	switch firstString(frame, "type") {
 	case "snapshot":
 		id := t.viewOf[firstString(frame, "qid")]
-		t.frames[id] = [][]byte{frame}
+		t.frames[id] = append(t.frames[id], frame) // It may refer to the earlier rows.
 		return update{opened: []string{id}, text: frame, view: id}, nil
 	case "patch":
 		id := t.viewOf[firstString(frame, "qid")]
@@ -160,6 +160,7 @@ func (r *editedResult) apply(text []byte) error {
 		Offset  int
 		Key     []string
 		Rows    []json.RawMessage
+		Items   []rowedit.Item
 		Ops     []editOp
 	}
 	if err := json.Unmarshal(text, &frame); err != nil {
@@ -170,8 +171,16 @@ func (r *editedResult) apply(text []byte) error {
 		r.version = frame.Offset
 		return nil
 	case frame.Type == "snapshot":
+		var earlier []json.RawMessage
+		for _, row := range r.rows {
+			earlier = append(earlier, row.text)
+		}
+		referred, err := rowedit.Expand(frame.Items, earlier)
+		if err != nil {
+			return err
+		}
 		*r = editedResult{key: frame.Key}
-		for i, row := range frame.Rows {
+		for i, row := range append(frame.Rows, referred...) { // A snapshot has either.
 			if err := r.put(row, i); err != nil {
 				return err
 			}
