@@ -289,10 +289,13 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	if len(touches) == 0 {
 		return outcomeApply
 	}
+	reachesWindow := false // The rows of a backfill are mostly behind it.
 	for _, t := range touches {
-		if t.img != nil {
+		enters := en.win.enters(t)
+		if enters {
 			t.img.object() // encodes the row before the lock is taken
 		}
+		reachesWindow = reachesWindow || enters || en.win.get(t.key) != nil
 	}
 	atRisk := riskOfJob(en, j, touches)
 	en.logMu.Lock()
@@ -309,7 +312,7 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	if ok {
 		en.late.publish(en, f, j.group, atRisk)
 		noteDepartures(en, ops)
-	} else {
+	} else if reachesWindow {
 		en.outlet.keep(en, j.group)
 	}
 	switch {
