@@ -115,9 +115,23 @@ func pacedWrites(ctx context.Context, title string, kinds []string, length time.
 				}
 				fmt.Printf("| %s | %s | %s | %s |\n", t.name, kind, c, b.latencyCells())
 			}
-			return nil
+			return printIdleSecond(ctx, t)
 		})
 	})
+}
+
+// printIdleSecond prints what a server costs in a second without writes. The other rows include
+// that.
+func printIdleSecond(ctx context.Context, t *trial) error {
+	const seconds = 5
+	c, err := t.measure(ctx, "idle", func() (int, error) {
+		time.Sleep(seconds * time.Second)
+		return seconds, nil
+	})
+	if err == nil {
+		fmt.Printf("| %s | an idle second | %s | – | – |\n", t.name, c)
+	}
+	return err
 }
 
 // manyViewers measures what access rules cost when many users view the same board.

@@ -50,10 +50,15 @@ func company(ctx context.Context, _ []target) error {
 }
 
 // companyBesideZero measures opening and the changes on no screen, without the query that Zero
-// cannot express.
+// cannot express. It measures the changes twice, because the first ones find Zero's code cold.
 func companyBesideZero(ctx context.Context, _ []target) error {
 	queries := slices.DeleteFunc(strings.Split(*queryNames, ","), func(query string) bool { return query == "unread" })
-	run := func(c *chatTrial) error { return c.measureUnseenChanges(ctx) }
+	run := func(c *chatTrial) error {
+		if err := c.measureUnseenChanges(ctx); err != nil {
+			return err
+		}
+		return c.measureUnseenChanges(ctx)
+	}
 	return eachCompany(ctx, 200, queries, setup{zeroQuery: zeroChatQuery}, run)
 }
 
