@@ -73,7 +73,7 @@ type Store struct {
 
 	// Of the present step, which is a transaction or the adoption of a draft.
 	tx       *feed.Tx
-	sifted   bool // tx lacks the changes that no cell needed before it
+	sifted   bool               // tx lacks the changes that no cell needed before it
 	removals map[row.Name]bool  // the tables in which tx removes rows; nil until it is needed
 	edited   [][]*cell          // by depth
 	changes  map[*cell][]Change // in a cell and below it
