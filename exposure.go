@@ -19,6 +19,9 @@ func (n *Node) expose(q Query) {
 	exposed := &exposure.Query{Definition: q.Definition, Policy: q.Policy, Entity: n.queries.EntityOf}
 	exposed.Definition.Entity = q.Entity
 	exposed.Report = func(err error) {
+		if errors.Is(err, context.Canceled) { // The mutation was interrupted, and has no response.
+			return
+		}
 		log.Warn("the response of a mutation omits the columns of a query that could not be evaluated", q.Name+": "+err.Error())
 	}
 	guard := &access.Declared{Guard: withAnySpelling(q.Guard, exposed)}

@@ -1686,6 +1686,7 @@ components:
         build: {type: string}
         version: {type: string, description: "Tidewire's."}
         reachable: {type: boolean}
+        stoodDown: {type: string, description: "Why the node sends its clients to other nodes, if it does."}
         connections: {type: integer}
         channels: {type: integer}
         results: {type: integer}

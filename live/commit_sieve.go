@@ -31,6 +31,7 @@ type sieve struct {
 	completed []feed.Change // the same changes, with the old rows that memory has
 	keptRows  map[tableRow]bool
 	bytes     int
+	dropped   uint64
 	// reading has the entries that were being read at the first change of each table.
 	reading map[*table][]*Entry
 }
@@ -68,6 +69,8 @@ func (e *Engine) sift(tx *feed.Tx, changes []feed.Change, maxBytes int) (wantsMo
 			s.completed = append(s.completed, completed[i])
 			s.keptRows[changed] = true
 			s.bytes += changeBytes(completed[i].Old, ch.New)
+		} else {
+			s.dropped++
 		}
 	}
 	return true
@@ -151,6 +154,8 @@ func (d *dependents) viewsLocked(tx *feed.Tx) views {
 // beginMatching forgets the recent changes of the tables that were written. It appends the entries
 // whose reads the sieve has met, which have to be read again.
 func (s *sieve) beginMatching(e *Engine, touched []*Entry) []*Entry {
+	e.stats.changes.Add(s.dropped)
+	e.log.Info("large transaction; applying the changes that open results need", "kept", len(s.kept), "dropped", s.dropped)
 	m := matcher{touched: touched}
 	for _, written := range s.tx.Changes {
 		t := e.tableOf(written.Table)

@@ -27,15 +27,15 @@ func gcPercentFor(live uint64) int {
 // paceCollector adapts Go's collector to the size of the heap until ctx ends. Compiling and
 // checking a configuration makes much garbage, so the heap gets half the room until that is done.
 func paceCollector(ctx context.Context, hasStarted func() bool) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	current := 0
 	for {
 		metrics.Read(live)
 		percent := gcPercentFor(live[0].Value.Uint64())
+		pause := time.Second
 		if !hasStarted() {
 			percent /= 2
+			pause /= 20 // The first clients get the usual room at once.
 		}
 		if percent != current {
 			debug.SetGCPercent(percent)
@@ -44,7 +44,7 @@ func paceCollector(ctx context.Context, hasStarted func() bool) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(pause):
 		}
 	}
 }

@@ -104,7 +104,9 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	defer cancel()
 	background.Go(func() { c.reloadOn(ctx, hangups, p, s, file, check) })
 	if db != nil && p.getenv("GOGC") == "" && p.getenv("GOMEMLIMIT") == "" {
-		background.Go(func() { paceCollector(ctx, monitor.HasChecked) })
+		// Clients that return after a restart need the CPU that frequent collections would take.
+		hasStarted := func() bool { return monitor.HasChecked() || s.Node.Stats().Accepted > 0 }
+		background.Go(func() { paceCollector(ctx, hasStarted) })
 	}
 	return s.Run(ctx, p.stdout)
 }

@@ -52,7 +52,7 @@ func notesNode(t *testing.T, database, more string) *server {
 	s := newServer(t, "")
 	text := fmt.Sprintf(`addr: %s
 auth: {anonymous: true}
-backend_keys: [{name: e2e, key: %s}]
+backend_keys: [{name: e2e, key: %s, role: admin}]
 channels: [{pattern: "room.{id}", guard: public, presence: true, history: {size: 10}, row: {entity: page, write: "TRUE"}}]
 database: %s
 %s%s`, s.addr, key, database, more, notesConfig)
@@ -237,6 +237,10 @@ func leaveSickNode(t *testing.T, store string) {
 	var members struct{ Nodes []struct{ Version string } }
 	if err := nodes[1].get("/v1/cluster", &members); err != nil || len(members.Nodes) < 2 || members.Nodes[0].Version == "" {
 		t.Errorf("/v1/cluster has %+v, %v; want each node's version", members, err)
+	}
+	var shown struct{ Items []struct{ StoodDown string } }
+	if err := sick.get("/v1/nodes", &shown); err != nil || !strings.Contains(fmt.Sprint(shown), "UNAVAILABLE") {
+		t.Errorf("/v1/nodes has %+v, %v; want the reason why one has stood down", shown, err)
 	}
 
 	release()

@@ -117,11 +117,11 @@ func TestAdminAPIListsWhoChangedARow(t *testing.T) {
 		}
 	}
 	for filter, want := range map[string]string{
-		"":                    "bob:1 bob:3 ann:1",
-		"?entity=deal&row=1":  "bob:1 ann:1",
-		"?row=%221%22":        "bob:1 ann:1",
-		"?actor=bob&limit=1":  "bob:1",
-		"?entity=other&row=1": "",
+		"":                   "bob:1 bob:3 ann:1",
+		"?entity=deal&row=1": "bob:1 ann:1",
+		"?row=%221%22":       "bob:1 ann:1",
+		"?actor=bob&limit=1": "bob:1",
+		"?entity=deal&row=2": "",
 	} {
 		var got []string
 		for _, w := range adminList[admin.Write](s, "GET", "/v1/writes"+filter).Items {
@@ -130,6 +130,9 @@ func TestAdminAPIListsWhoChangedARow(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("/v1/writes%s = %v, want %s", filter, got, want)
 		}
+	}
+	if _, body := s.call("GET", "/v1/writes?entity=deals", "admin", ""); !strings.Contains(body, "no entity is named") {
+		t.Errorf("writes of a table's name = %s, want an error", body)
 	}
 	if _, body := s.call("GET", "/v1/writes", "admin", ""); strings.Contains(body, "secret") {
 		t.Errorf("writes = %s, want no values", body)

@@ -116,6 +116,11 @@ func (a *API) listWrites(r *http.Request) (any, error) {
 		}
 	}
 	l := gather(a, r, local)
+	if entity != "" && len(l.Items) == 0 && a.Queries != nil { // A mutation in Go may report any name.
+		if _, declared := a.Queries.EntityOf(entity); !declared {
+			return nil, wire.Errorf(wire.CodeQueryInvalid, "no entity is named %.64q; give its name, and not that of its table", entity)
+		}
+	}
 	slices.SortStableFunc(l.Items, func(a, b Write) int { return b.Time.Compare(a.Time) })
 	l.Items = l.Items[:min(limit, len(l.Items))]
 	return l, nil

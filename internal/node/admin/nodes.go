@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/buildinfo"
 	"github.com/tidewire/tidewire/internal/node/committed"
+	"github.com/tidewire/tidewire/internal/node/health"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
@@ -15,6 +16,7 @@ type Node struct {
 	Build       string   `json:"build,omitempty"`
 	Version     string   `json:"version,omitempty"`
 	Reachable   bool     `json:"reachable"`
+	StoodDown   string   `json:"stoodDown,omitempty"` // why it sends its clients to other nodes
 	Connections int      `json:"connections"`
 	Channels    int      `json:"channels"`
 	Results     int      `json:"results"`
@@ -31,6 +33,11 @@ func (a *API) listNodes(r *http.Request) (any, error) {
 	stats := a.Sessions.Hub.Stats()
 	local := Node{Name: a.node(), Build: a.Sessions.Build, Reachable: true, Connections: stats.Conns, Channels: stats.Channels}
 	local.Version = buildinfo.Version()
+	if a.Cluster != nil {
+		if reason := health.Of(a.Cluster).Down(); reason != nil {
+			local.StoodDown = reason.Error()
+		}
+	}
 	local.Transports = a.Sessions.CountByProtocol()
 	if a.Queries != nil {
 		local.Results, local.LagMs = a.Queries.Stats().Entries, new(milliseconds(a.Queries.Lag()))

@@ -88,7 +88,12 @@ func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*qu
 	bySQL := map[string]*Statement{}
 	batcher, batching := s.(feed.BatchSnapshot)
 	for i, b := range bounds {
-		if many, ok := b.Many(limit); ok && batching && len(bounds) > 1 {
+		var many query.Many
+		joins := batching && len(bounds) > 1
+		if joins { // Writing a statement is a large part of what a read costs the server.
+			many, joins = b.Many(limit)
+		}
+		if joins {
 			if bySQL[many.SQL] == nil {
 				bySQL[many.SQL] = NewStatement(table, many)
 			}

@@ -15,6 +15,16 @@ function committedState({ error, setAside, delayed, lastFailure }: CommittedStat
   return lastFailure ? <Badge tone="warning">retrying</Badge> : <Badge tone="good">ok</Badge>
 }
 
+function nodeState({ reachable, stoodDown }: ClusterNode) {
+  if (!reachable) return <Badge tone="critical">unreachable</Badge>
+  if (!stoodDown) return <Badge tone="good">up</Badge>
+  return (
+    <span>
+      <Badge tone="critical">sends clients away</Badge> {stoodDown}
+    </span>
+  )
+}
+
 export function Nodes() {
   const nodes = usePoll<List<ClusterNode>>('nodes')
   const audit = usePoll<List<TraceEvent>>('audit')
@@ -28,12 +38,13 @@ export function Nodes() {
           empty="No nodes."
           columns={{
             Node: (n) => n.name,
-            State: (n) => (n.reachable ? <Badge tone="good">up</Badge> : <Badge tone="critical">unreachable</Badge>),
+            State: nodeState,
             'Replication lag': (n) => (n.lagMs === undefined ? '–' : duration(n.lagMs)),
             Connections: count('connections'),
             Channels: count('channels'),
             'Live results': count('results'),
             Build: (n) => n.build ?? '–',
+            Version: (n) => n.version ?? '–',
           }}
         />
       </Card>
@@ -85,6 +96,7 @@ export function Nodes() {
             ),
             Time: (e) => dateTime(e.time),
             Key: (e) => e.actor,
+            Node: (e) => e.node,
             Address: (e) => e.address,
             Count: (e) => number(e.count),
           }}

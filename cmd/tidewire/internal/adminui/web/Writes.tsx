@@ -51,6 +51,9 @@ export function Writes() {
         </label>
         <button type="submit">Find</button>
       </form>
+      <p className="muted">
+        A search misses writes that bypass Tidewire, and mutations whose rows are not known, such as SQL.
+      </p>
       <WriteList key={filter} filter={filter} />
     </Card>
   )

@@ -135,7 +135,9 @@ export interface Mutation {
 export interface ClusterNode {
   name: string
   build?: string
+  version?: string
   reachable: boolean
+  stoodDown?: string
   connections: number
   transports?: Record<string, number>
   channels: number
