@@ -48,14 +48,14 @@ durable_streams:
 `
 
 // notesNode returns a node, not yet started, with every feature that uses the database.
-func notesNode(t *testing.T, database, more string) *server {
+func notesNode(t *testing.T, database, role, more string) *server {
 	s := newServer(t, "")
 	text := fmt.Sprintf(`addr: %s
 auth: {anonymous: true}
-backend_keys: [{name: e2e, key: %s, role: admin}]
+backend_keys: [{name: e2e, key: %s, role: %s}]
 channels: [{pattern: "room.{id}", guard: public, presence: true, history: {size: 10}, row: {entity: page, write: "TRUE"}}]
 database: %s
-%s%s`, s.addr, key, database, more, notesConfig)
+%s%s`, s.addr, key, role, database, more, notesConfig)
 	if err := os.WriteFile(s.conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func leaveSickNode(t *testing.T, store string) {
 	through.Host = link.Addr
 	var nodes []*server
 	for _, database := range []string{through.String(), pg.URL, pg.URL} {
-		s := notesNode(t, database, fmt.Sprintf("cluster: {engine: %q}\ntiming: {drain_window: 100ms, command_timeout: 5m}", store))
+		s := notesNode(t, database, "admin", fmt.Sprintf("cluster: {engine: %q}\ntiming: {drain_window: 100ms, command_timeout: 5m}", store))
 		s.start()
 		defer s.signal(syscall.SIGKILL)
 		nodes = append(nodes, s)
@@ -257,7 +257,7 @@ func leaveSickNode(t *testing.T, store string) {
 func TestOutageLogsInProportionToItsCauses(t *testing.T) {
 	t.Parallel()
 	pg, _ := notesDatabase(t)
-	s := notesNode(t, pg.URL, "cluster: {engine: database}")
+	s := notesNode(t, pg.URL, "backend", "cluster: {engine: database}")
 	s.start()
 	defer s.signal(syscall.SIGKILL)
 	ctx, cancel := context.WithCancel(t.Context())
