@@ -43,7 +43,7 @@ INSERT INTO project SELECT i, 'Project ' || i FROM numbers WHERE i < 200;
 INSERT INTO person SELECT i, 'Person ' || i FROM numbers WHERE i < 12000;
 INSERT INTO label SELECT i, 'Label ' || i FROM numbers WHERE i < 20;
 INSERT INTO member SELECT id, (id + i * (1 + id / 200)) % 200 FROM person, (SELECT i FROM numbers WHERE i < 3) k;
-INSERT INTO issue SELECT i, i % 200, 'Fix topic' || (i / 200 * 7 + i % 200) % 500, '` + issueBody + `', 'open',
+INSERT INTO issue SELECT i, i % 200, 'Fix topic' || ((i / 200 * 7 + i % 200) % 500), '` + issueBody + `', 'open',
 	1 + i / 200 % 8, i % 200 + 200 * (i / 200 % 30), i % 200 + 200 * (i / 200 * 7 % 30), 0 FROM numbers;
 INSERT INTO issue_label SELECT i, (i / 200 + k) % 20 FROM numbers, (SELECT 0 AS k UNION ALL SELECT 1) two ORDER BY 1, 2;
 INSERT INTO comment SELECT i, 180000 + i / 3, 'A comment of a few words' FROM numbers WHERE i < 60000;
@@ -78,6 +78,11 @@ func sqliteBoardSchema() string {
 		schema = strings.Replace(schema, "/*"+table+"*/", ", FOREIGN KEY "+strings.Join(keys, ", FOREIGN KEY "), 1)
 	}
 	return schema
+}
+
+// mysqlBoardSchema needs a session with PIPES_AS_CONCAT.
+func mysqlBoardSchema() string {
+	return strings.ReplaceAll(sqliteBoardSchema(), " / ", " DIV ")
 }
 
 // tableRows has rows of the issue tracker by table: what the database has, or a client of Zero.

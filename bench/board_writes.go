@@ -165,8 +165,9 @@ func (w *boardWriter) deleteIssue(project int, stamp int64) []statement {
 func (w *boardWriter) moveViewer(project int, stamp int64) []statement {
 	user := w.viewers[project][w.random.IntN(len(w.viewers[project]))]
 	return []statement{
-		sqlOf(`DELETE FROM member WHERE person_id = $1
-			AND project_id = (SELECT min(project_id) FROM member WHERE person_id = $1 AND project_id <> $2)`, user, project),
+		// MySQL lets a DELETE read its own table only in a derived table.
+		sqlOf(`DELETE FROM member WHERE person_id = $1 AND project_id =
+			(SELECT id FROM (SELECT min(project_id) AS id FROM member WHERE person_id = $1 AND project_id <> $2) lowest)`, user, project),
 		sqlOf(`INSERT INTO member VALUES ($1, $2) ON CONFLICT DO NOTHING`, user, w.random.IntN(projects)),
 		setStamp(w.recentIssue(project), stamp),
 	}

@@ -29,11 +29,12 @@
 //	tables   starting with 1,000 tables
 //	start    memory and CPU of a start with a generated configuration, and with ten times that
 //	pgbench  a declared update beside the same UPDATE from pgbench
+//	updates  that declared update alone, under a membership rule
 //	policy   a stranger's new membership, with 1,000 subscribers under an evaluated policy
 //
-// The first four also run with -database sqlite, and the first two beside Zero with -zero. The
-// first seven fail unless every client ends with the rows that the database has. -baseline adds an
-// older binary to the run.
+// The first four and updates also run with -database sqlite or mysql, or with a list such as
+// postgres,mysql. The first two run beside Zero with -zero. The first seven fail unless every
+// client ends with the rows that the database has. -baseline adds an older binary to the run.
 //
 // A team chat has five queries on each client, and a rule on every table. Its scenarios check the
 // clients' rows too.
@@ -93,7 +94,7 @@ var (
 	zeroDir      = flag.String("zero", "", "folder in which @rocicorp/zero@1.11.3 is installed, for the scenarios mix, kinds, chatzero, companyzero and wikizero")
 	otherBinary  = flag.String("tidewire", "", "a binary that the application scenarios measure instead of this checkout")
 	baseline     = flag.String("baseline", "", "a second binary that the application scenarios measure")
-	databaseKind = flag.String("database", "postgres", "postgres or sqlite, for the scenarios mix, kinds, viewers and open")
+	databaseKind = flag.String("database", "postgres", "postgres, mysql or sqlite, or a list of them, for the scenarios mix, kinds, viewers, open and updates")
 	clientCount  = flag.Int("clients", 0, "clients of an application scenario; zero means its default")
 	rowCount     = flag.Int("rows", 0, "rows that backfill updates, or that the table of datatable has; zero means the default")
 	writeRate    = flag.Float64("rate", 20, "writes a second in mix, kinds, totals and search; if given, also in chat and chatzero")
@@ -123,6 +124,7 @@ func run(ctx context.Context) error {
 		}
 	}
 	fmt.Printf("# %s, %s, %d cores, %s\n\n", time.Now().Format("2006-01-02"), cpuModel(), runtime.NumCPU(), runtime.Version())
+	databases := strings.Split(*databaseKind, ",")
 	for _, s := range []struct {
 		name string
 		run  func(context.Context, []target) error
@@ -155,6 +157,7 @@ func run(ctx context.Context) error {
 		{"tables", tables},
 		{"start", startUp},
 		{"pgbench", pgbench},
+		{"updates", updates},
 		{"chat", chat},
 		{"chatzero", chatBesideZero},
 		{"company", company},
@@ -168,7 +171,11 @@ func run(ctx context.Context) error {
 		{"datatable", dataTable},
 		{"policy", evaluatedPolicy},
 	} {
-		if slices.Contains(strings.Split(*only, ","), s.name) {
+		if !slices.Contains(strings.Split(*only, ","), s.name) {
+			continue
+		}
+		for _, kind := range databases {
+			*databaseKind = kind
 			if err := s.run(ctx, targets); err != nil {
 				return fmt.Errorf("%s: %w", s.name, err)
 			}

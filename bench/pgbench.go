@@ -67,6 +67,36 @@ func pgbench(ctx context.Context, _ []target) error {
 	return nil
 }
 
+// updates measures the highest rate of a declared update under a membership rule, on any database.
+func updates(ctx context.Context, _ []target) error {
+	db, err := startStore(ctx)
+	if err != nil {
+		return err
+	}
+	defer db.stop()
+	printHeading(fmt.Sprintf("Declared updates, %d at once, with %d lists following, %s", updaters, projects, *databaseKind),
+		"server | "+sampleColumns)
+	defer fmt.Println()
+	return eachTrial(ctx, db, setup{config: configOf("updates")}, func(t *trial) error {
+		a, err := t.server.view(ctx, projects, byProject("newest"))
+		defer a.close()
+		if err != nil {
+			return err
+		}
+		updateFor := func(length time.Duration) (int, error) {
+			return t.drained(ctx, a, func() (int, error) { return declaredUpdates(ctx, t.server.addr, updateLoad{length: length}) })
+		}
+		if _, err := updateFor(time.Second); err != nil { // warms up
+			return err
+		}
+		c, err := t.measure(ctx, "declared update", func() (int, error) { return updateFor(lengthOr(8 * time.Second)) })
+		if err == nil {
+			fmt.Printf("| %s | %s |\n", t.name, c)
+		}
+		return err
+	})
+}
+
 // updateLoad is how long updaters write, and how often a second together. A rate of zero means as
 // fast as they can.
 type updateLoad struct {

@@ -32,8 +32,11 @@ type databaseWork struct {
 
 // startStore creates the issue tracker in the database that -database names.
 func startStore(ctx context.Context) (store, error) {
-	if *databaseKind == "sqlite" {
+	switch *databaseKind {
+	case "sqlite":
 		return startSQLiteStore(ctx)
+	case "mysql":
+		return startMySQLStore(ctx)
 	}
 	return startPostgresStore(ctx)
 }

@@ -1,4 +1,4 @@
-# A declared update of the issue tracker, and lists that show it, for the scenario pgbench.
+# A declared update of the issue tracker, and lists that show it, for the scenarios pgbench and updates.
 entities:
   - name: project
     from: project
