@@ -1,8 +1,11 @@
 package advise
 
 import (
+	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -18,6 +21,10 @@ func missing(l sqlinfo.Lookup, have [][]row.OrderKey, ties bool) (out [][]row.Or
 		return nil // by primary key
 	}
 	l.Order = slices.DeleteFunc(slices.Clone(l.Order), func(k row.OrderKey) bool { return constant(l, k) })
+	if i := slices.IndexFunc(l.Order, func(k row.OrderKey) bool { return !isIndexable(l.Table, k) }); i >= 0 {
+		l.Order = l.Order[:i]
+	}
+	ties = ties || sqldialect.Of(l.Table.Engine).NoIncrementalSort
 	if len(l.Order) > 0 && !slices.ContainsFunc(have, func(index []row.OrderKey) bool { return sorts(l, index, ties) }) {
 		out = append(out, append(keysOf(l.Equal), l.Order...))
 	}
@@ -28,6 +35,14 @@ func missing(l sqlinfo.Lookup, have [][]row.OrderKey, ties bool) (out [][]row.Or
 		out = append(out, keysOf(by))
 	}
 	return out
+}
+
+// isIndexable reports whether the database can have an index that yields the order of a key.
+func isIndexable(t *row.Table, k row.OrderKey) bool {
+	d, c := sqldialect.Of(t.Engine), t.Columns[k.Column]
+	sortsBytes := d.LooseText && k.Bytes
+	movesNulls := d.NoNullsClause && !c.NotNull && k.NullsFirst == k.Desc
+	return !sortsBytes && !movesNulls && d.IndexPrefix(c.Type) == ""
 }
 
 func keysOf(columns []int) (keys []row.OrderKey) {
@@ -52,8 +67,8 @@ func finds(l sqlinfo.Lookup, index []row.OrderKey) bool {
 	return i >= 0 && slices.Contains(slices.Concat(l.Equal, l.Among), index[i].Column) && !recollated(l.Table, index[i])
 }
 
-// sorts reports whether an index yields the first key of the order, forwards or backwards. Both
-// databases then read and sort all rows that tie in it. With ties, it has to yield every key.
+// sorts reports whether an index yields the first key of the order, forwards or backwards. The
+// database then reads and sorts all rows that tie in it. With ties, it has to yield every key.
 func sorts(l sqlinfo.Lookup, index []row.OrderKey, ties bool) bool {
 	wanted := l.Order[:1]
 	if ties {
@@ -84,14 +99,14 @@ func hasLongTies(l sqlinfo.Lookup, p *sqlinfo.Profile) bool {
 // lacksTrigrams reports whether contains would have to scan a column of a large table.
 func lacksTrigrams(t *row.Table, column int, p *sqlinfo.Profile) bool {
 	typ := t.Columns[column].Type
-	isIndexable := sqldialect.Of(t.Engine).Trigrams && typ.Kind == row.Text && typ.Name != "character"
-	return isIndexable && p.Rows >= largeTable && !slices.Contains(p.Trigrams, column)
+	takesTrigrams := sqldialect.Of(t.Engine).Trigrams && typ.Kind == row.Text && typ.Name != "character"
+	return takesTrigrams && p.Rows >= largeTable && !slices.Contains(p.Trigrams, column)
 }
 
 func keyList(t *row.Table, keys []row.OrderKey) string {
 	var all []string
 	for _, k := range keys {
-		text := sqltext.Quote(t.Columns[k.Column].Name)
+		text := sqltext.Quote(t.Columns[k.Column].Name) + sqldialect.Of(t.Engine).IndexPrefix(t.Columns[k.Column].Type)
 		if k.Bytes {
 			text += sqldialect.Of(t.Engine).InBytes
 		}
@@ -108,11 +123,23 @@ func keyList(t *row.Table, keys []row.OrderKey) string {
 
 // createIndex returns the statement for an index of a list of keys. method is empty for a B-tree.
 func createIndex(t *row.Table, method, list string, partitioned bool) string {
-	name := t.Table + "_" + strings.NewReplacer(`"`, "", ",", "", " ", "_").Replace(strings.ToLower(list)) + "_idx"
 	d := sqldialect.Of(t.Engine)
 	create := "CREATE INDEX "
-	if !d.OneWriter && !partitioned { // A partitioned table cannot be indexed concurrently.
+	if d.ConcurrentIndexes && !partitioned { // A partitioned table cannot be indexed concurrently.
 		create += "CONCURRENTLY "
 	}
-	return create + d.IndexOn(t.Name, name) + method + " (" + list + ")"
+	return d.ForUsers(create + d.IndexOn(t.Name, indexName(t, list)) + method + " (" + list + ")")
+}
+
+// maxName is the most characters that every database accepts in a name.
+const maxName = 64
+
+// indexName names an index after its table and its keys. A long name ends in a checksum.
+func indexName(t *row.Table, list string) string {
+	keys := strings.NewReplacer(`"`, "", ",", "", "(", "_", ")", "", " ", "_").Replace(strings.ToLower(list))
+	name := t.Table + "_" + keys + "_idx"
+	if utf8.RuneCountInString(name) <= maxName {
+		return name
+	}
+	return fmt.Sprintf("%.*s_%08x", maxName-9, name, crc32.ChecksumIEEE([]byte(name)))
 }

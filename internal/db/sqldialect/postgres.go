@@ -14,7 +14,10 @@ import (
 )
 
 var postgres = Dialect{
-	Traits:          Traits{TypedParams: true, ArrayParams: true, Locales: true, IndexesOrderNulls: true, Trigrams: true, PartialOldRows: true, RowSecurity: true},
+	Traits: Traits{
+		TypedParams: true, ArrayParams: true, Locales: true, IndexesOrderNulls: true, ConcurrentIndexes: true,
+		Trigrams: true, PartialOldRows: true, RowSecurity: true,
+	},
 	Catalog:         postgresCatalog{},
 	Title:           "PostgreSQL",
 	KeyAdvice:       "let a sequence generate the key",
