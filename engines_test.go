@@ -48,7 +48,7 @@ var otherEngineTests = map[string]int{
 }
 
 // engineNames are the constants of [row.Engine].
-var engineNames = []string{"PostgreSQL", "SQLite"}
+var engineNames = []string{"PostgreSQL", "SQLite", "MySQL"}
 
 func namesEngine(e ast.Expr) bool {
 	s, ok := e.(*ast.SelectorExpr)

@@ -59,6 +59,8 @@ func (d *declarations) catalog(ctx context.Context) query.Catalog {
 	c.Table = func(name row.Name) (*row.Table, error) { return dbschema.In(ctx, d.db).Table(ctx, name) }
 	if db, ok := feed.As[sqlinfo.Analyzer](d.db); ok {
 		c.Analyze = func(sql string) (*sqlinfo.Select, error) { return db.AnalyzeSelect(ctx, sql) }
+	}
+	if dbschema.HasCatalog(d.db) {
 		c.ForeignKeys = func(name row.Name) ([]sqlinfo.ForeignKey, error) {
 			return dbschema.In(ctx, d.db).ForeignKeys(ctx, name)
 		}

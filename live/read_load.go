@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/batch"
-	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -22,7 +21,7 @@ type question struct {
 
 // readBatch is a set of questions that one statement can answer.
 type readBatch struct {
-	many      query.Many
+	many      batch.Form
 	questions []*question
 }
 
@@ -53,9 +52,9 @@ func batchesOf(all []*reading) (batches []*readBatch) {
 		}
 		q := &question{readings: []*reading{rd}}
 		questions[k] = q
-		many, ok := query.Many{}, true // all gates of a plan are one batch, and so are delegated results
+		many, ok := batch.Form{}, true // all gates of a plan are one batch, and so are delegated results
 		if rd.gate == nil && rd.plan.delegation == nil {
-			many, ok = rd.bound.Many(rd.page)
+			many, ok = batch.FormOf(rd.bound, rd.page)
 		}
 		q.args = many.Args
 		k.text, k.actor = many.SQL, ""
@@ -163,7 +162,7 @@ func (r *reads) askTogether(ctx context.Context, s feed.BatchSnapshot, b *readBa
 		statement.Add(i, q.args)
 		entries += len(q.readings)
 	}
-	r.e.stats.selects.Add(1)
+	r.e.stats.selects.Add(uint64(statement.Count()))
 	fence := s.Fence()
 	began := time.Now()
 	complete := func(i int) {

@@ -37,6 +37,9 @@ func (c *compiler) clock(now, column syntax.Operand) syntax.Operand {
 		k.format = timeformat.Of(col)
 		k.reader = timeformat.ReaderOf(col)
 		c.instants += bit(k.reader != nil)
+		if k.reader != nil && k.reader.Texts {
+			c.needsFullSyntax(now.Pos, "a time in the text column "+col.Name, "use a DATETIME column")
+		}
 	}
 	if c.q.dialect().DynamicTypes {
 		k.typ = c.kind(row.Dynamic)

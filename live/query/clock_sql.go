@@ -170,7 +170,7 @@ func (w *writer) instantLeaf(n *node, k clock, value string, began, ended time.T
 // instantOf returns the SQL for the instant of a term, whose own SQL is value.
 func (w *writer) instantOf(col int, k clock, value string) string {
 	t := w.q.terms[col]
-	if t.source != nil {
+	if t.source != nil || w.q.dialect().StrictSubqueries { // A derived table cannot read the row there.
 		return k.reader.SQL(value)
 	}
 	instant := k.reader.SQL("_time")

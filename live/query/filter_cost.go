@@ -14,6 +14,9 @@ import (
 type offeredSort struct {
 	*Ordering
 	NullsLast bool `json:"nullsLast,omitempty"`
+	// Following takes the place of Keys if the primary key follows the last direction of a sort.
+	// A client that does not know this finds no keys, and leaves the order to the server.
+	Following []OrderingKey `json:"following,omitempty"`
 }
 
 // orderFor returns the whole order of a sort by one column.
@@ -27,7 +30,12 @@ func (s splitter) choices() offered.Choices {
 	q := s.whole
 	sorts := map[string]any{}
 	for name, by := range q.offer.sort {
-		sorts[name] = offeredSort{q.ordering(q.orderFor(by, false)), by.nullsLast}
+		sort := offeredSort{Ordering: q.ordering(q.orderFor(by, false)), NullsLast: by.nullsLast}
+		if q.dialect().NoIncrementalSort {
+			sort.Following = sort.Keys
+			sort.Keys = []OrderingKey{}
+		}
+		sorts[name] = sort
 	}
 	return offered.Choices{Columns: q.filterColumns(), Sorts: sorts, Rereads: s.rereadChoices}
 }

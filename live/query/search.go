@@ -102,6 +102,7 @@ func (q *Query) searchesNothing(given values) bool {
 
 // search compiles search(['name',] column, …, $text).
 func (c *compiler) search(o syntax.Operand, not bool) *node {
+	c.needsFullSyntax(o.Pos, "search", "use contains")
 	args := c.resolveAll(o.Call.Args)
 	name := ""
 	if len(args) > 0 && args[0].Kind == syntax.IsString {

@@ -115,7 +115,7 @@ func read(ctx context.Context, db feed.Database) (version string, err error) {
 	if ask := sqlinfo.AttachedOf(db).SchemaVersion; ask != nil {
 		return ask(ctx)
 	}
-	if _, hasCatalog := feed.As[sqlinfo.Analyzer](db); !hasCatalog || sqldialect.Of(db.Engine()).SchemaVersion == "" {
+	if !HasCatalog(db) || sqldialect.Of(db.Engine()).SchemaVersion == "" {
 		return "", errors.ErrUnsupported
 	}
 	q := sqldialect.TextQuery(db.Engine(), row.Name{}, sqldialect.Of(db.Engine()).SchemaVersion)

@@ -91,6 +91,16 @@ func (d *Description) known(ctx context.Context) *facts {
 	return d.facts.Load()
 }
 
+// HasCatalog reports whether the statements of its dialect can read a database's schema. A database
+// may name an engine without running SQL, as [feed.Memory] does. Where adapters analyze statements,
+// that tells the two apart. db may be nil.
+func HasCatalog(db feed.Database) bool {
+	if _, analyzes := feed.As[sqlinfo.Analyzer](db); analyzes {
+		return true
+	}
+	return db != nil && sqldialect.Check(db.Engine()) == nil && sqldialect.Of(db.Engine()).OnlyPortableSyntax
+}
+
 // Table is [feed.Database.Table].
 func (d *Description) Table(ctx context.Context, name row.Name) (*row.Table, error) {
 	return Once(ctx, d, "table", name, func() (*row.Table, error) { return d.db.Table(ctx, name) })

@@ -25,6 +25,7 @@ var postgres = Dialect{
 	InBytes:         ` COLLATE "C"`,
 	AsKey:           `::text COLLATE "default"`, // The cast removes padding, and that collation is deterministic.
 	AsLiteral:       `quote_literal(%s::text) COLLATE "C"`,
+	MinScale:        "min(scale(%s))",
 	ForShare:        " FOR SHARE",
 	ForUpdate:       " FOR NO KEY UPDATE",
 	ForUpdateNoWait: " FOR NO KEY UPDATE NOWAIT",

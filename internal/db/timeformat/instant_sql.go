@@ -44,6 +44,8 @@ func (r *Reader) SQL(column string) string {
 			sql += " WHEN @ GLOB '[0-9]*' AND @ NOT GLOB '*[^0-9.]*' THEN " + r.numberSQL("(CAST(@ AS INTEGER) + 0.0)")
 		}
 		sql += " ELSE " + sqliteText + " END"
+	case r.engine == row.MySQL: // The compiler refuses its texts.
+		sql = r.numberSQL("(@ + 0e0)")
 	case r.Texts:
 		sql = postgresText
 	default:

@@ -36,7 +36,7 @@ type Generation struct {
 // CheckRetained denies the data of a name if it was kept for a deleted row with another audience.
 // It is called when the first [rowguard.Hold.Sync] has said yes.
 func (l *Ledger) CheckRetained(ctx context.Context, h *rowguard.Hold, name string) (Generation, error) {
-	if h == nil {
+	if h == nil || l.opts.Keepers == nil {
 		return Generation{}, nil
 	}
 	rule := h.Rule()

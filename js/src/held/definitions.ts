@@ -55,9 +55,10 @@ interface Template {
   readonly filter?: Readonly<Record<string, ColumnType>>
   /**
    * The ascending order for each name that the input `sort` may use. With `nullsLast`, NULL also
-   * comes last when it descends.
+   * comes last when it descends. On MySQL, `following` takes the place of `keys`: the primary key
+   * then follows the last direction of a sort.
    */
-  readonly sort?: Readonly<Record<string, Order & { readonly nullsLast?: boolean }>>
+  readonly sort?: Readonly<Record<string, Order & { readonly nullsLast?: boolean; readonly following?: Order['keys'] }>>
   /** Default: the `shape` of the query. */
   readonly shape?: Omit<Shape, 'params'>
 }

@@ -155,20 +155,24 @@ export function filtered(shape: Shape, template: Template, filter: unknown): Sha
 export function sorted(shape: Shape, template: Template, sort: unknown, order: unknown): Shape | undefined {
   if (sort === undefined || canonical(sort) === '[]') return shape
   if (!Array.isArray(sort) || sort.length > MAX_SORTS || (template?.orders && order != null)) return undefined
-  const orders: Order[] = []
+  const orders: (Order & { readonly following?: Order['keys'] })[] = []
   const keys: OrderKey[] = []
   const isNew = ({ column }: OrderKey) => !keys.some((key) => key.column === column)
   for (const signed of sort) {
     const name = typeof signed === 'string' ? signed.replace(/^-/, '') : ''
     const ascending = named(template?.sort, name)
-    const key = ascending?.keys[0]
+    const key = (ascending?.following ?? ascending?.keys)?.[0]
     if (!ascending || !key || !isNew(key)) return undefined
     orders.push(ascending)
     const nulls = ascending.nullsLast || key.nulls === 'first' ? 'last' : 'first'
     keys.push(name === signed ? key : { ...key, desc: true, nulls })
   }
   // Each listed order ends with the primary key, which breaks ties.
-  const [first] = orders as [Order]
+  const [{ following, ...first }] = orders as [(typeof orders)[0]]
+  const descends = following && keys.at(-1)?.desc
+  const ties = (following ?? first.keys)
+    .filter(isNew)
+    .map((key): OrderKey => (descends ? { ...key, desc: true, nulls: 'last' } : key))
   const columns = orders.flatMap(({ columns }) => columns)
-  return { ...shape, order: { ...first, columns, keys: [...keys, ...first.keys.filter(isNew)] } }
+  return { ...shape, order: { ...first, columns, keys: [...keys, ...ties] } }
 }

@@ -5,6 +5,7 @@ package batch
 import (
 	"context"
 	"fmt"
+	"strconv"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
@@ -14,24 +15,45 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// Statement is one statement that reads for many inputs. The caller numbers the inputs.
+// Form is the read of one input, in the form in which a statement can combine it with others.
+type Form struct {
+	// Many has the input's arguments. Inputs with the same SQL can share a statement.
+	query.Many
+	branch *plans.Branch // nil unless that statement is a union
+}
+
+// FormOf returns the read of at most limit rows. ok is false if it is best done alone.
+func FormOf(b *query.Bound, limit int) (_ Form, ok bool) {
+	if branchOf := plans.Of(b.Query).Branch; branchOf != nil {
+		if branch, ok := branchOf(b, limit); ok {
+			sql := branch.Rows + " LIMIT " + strconv.Itoa(branch.Limit)
+			return Form{query.Many{SQL: sql, Args: branch.Args}, &branch}, true
+		}
+	}
+	many, ok := b.Many(limit)
+	return Form{Many: many}, ok
+}
+
+// Statement reads for many inputs. The caller numbers the inputs.
 type Statement struct {
 	batch  feed.Batch
-	inputs [][]int // for each element of batch.Args, the inputs that have these arguments
+	branch *plans.Branch // see [Form]
+	inputs [][]int       // for each element of batch.Args, the inputs that have these arguments
 	byArgs map[string]int
 }
 
 // NewStatement returns a statement without inputs, whose rows are those of table.
-func NewStatement(table *row.Table, many query.Many) *Statement {
+func NewStatement(table *row.Table, form Form) *Statement {
 	return &Statement{
-		batch:  feed.Batch{Table: table, SQL: many.SQL, Shared: many.Shared},
+		batch:  feed.Batch{Table: table, SQL: form.SQL, Shared: form.Shared},
+		branch: form.branch,
 		byArgs: map[string]int{},
 	}
 }
 
 // Add adds an input with its [query.Many.Args]. Equal arguments are read once.
 func (st *Statement) Add(input int, args []any) {
-	key := fmt.Sprintf("%q", args)
+	key := fmt.Sprintf("%#v", args)
 	at, known := st.byArgs[key]
 	if !known {
 		at = len(st.batch.Args)
@@ -63,12 +85,31 @@ func (st *Statement) Run(ctx context.Context, s feed.BatchSnapshot, copies *Copi
 		}
 		return nil
 	}
-	err := rowstream.SelectMany(ctx, s, st.batch, rowstream.Sink{Take: take, RowLimit: to.RowLimit})
-	if err == nil {
-		completeBefore(len(st.inputs))
+	for first := 0; first < len(st.inputs); first += st.partSize() {
+		end := min(first+st.partSize(), len(st.inputs))
+		part := st.batch
+		if st.branch != nil {
+			part = union(part.Table, *st.branch, part.Args[first:end])
+		}
+		takeOfPart := func(at int, r row.Row) error { return take(first+at, r) }
+		if err := rowstream.SelectMany(ctx, s, part, rowstream.Sink{Take: takeOfPart, RowLimit: to.RowLimit}); err != nil {
+			return err
+		}
+		completeBefore(end)
 	}
-	return err
+	return nil
 }
+
+// partSize returns for how many lists of arguments the database reads at once.
+func (st *Statement) partSize() int {
+	if st.branch == nil {
+		return max(len(st.inputs), 1)
+	}
+	return branchesPerUnion(*st.branch)
+}
+
+// Count returns how many statements the database gets. Only a large union takes more than one.
+func (st *Statement) Count() int { return (len(st.inputs) + st.partSize() - 1) / st.partSize() }
 
 // Alone returns the context for a statement that reads a query for one input. A statement for many
 // inputs can stay prepared, because no plan knows their arguments.
@@ -88,10 +129,10 @@ func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*qu
 	bySQL := map[string]*Statement{}
 	batcher, batching := s.(feed.BatchSnapshot)
 	for i, b := range bounds {
-		var many query.Many
+		var many Form
 		joins := batching && len(bounds) > 1
 		if joins { // Writing a statement is a large part of what a read costs the server.
-			many, joins = b.Many(limit)
+			many, joins = FormOf(b, limit)
 		}
 		if joins {
 			if bySQL[many.SQL] == nil {
@@ -109,7 +150,7 @@ func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*qu
 		}
 	}
 	for _, st := range bySQL {
-		statements++
+		statements += st.Count()
 		if err := st.Run(ctx, batcher, &copies, to, nil); err != nil {
 			return statements, err
 		}

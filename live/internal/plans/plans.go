@@ -91,6 +91,9 @@ type Query[Q any] struct {
 	// ByKeys returns a statement for the present versions of some rows of the query's table,
 	// whatever its predicate says. It selects NULL for all columns but the given ones and the key.
 	ByKeys func(rows []row.Row, columns row.Mask) (sql string, args []any)
+	// Branch returns the read of at most limit rows for a bound of the query. ok is false unless
+	// its database reads batches by UNION ALL, and separate statements would be worse.
+	Branch func(bound any, limit int) (_ Branch, ok bool)
 	// Screening is nil unless a stored value can make the query's where fail.
 	Screening *Screening
 	// Search is nil unless each row of a result matches the query's search.

@@ -41,6 +41,9 @@ func open(t testing.TB, of *app.Database) *database { return openWith(t, of, app
 
 func openWith(t testing.TB, of *app.Database, opts app.OpenOptions) *database {
 	opened := of.Open(opts)
+	if of.Kind == app.MySQL {
+		return &database{opened, t, of.Try}
+	}
 	file, isSQLite := opened.(*sqlite.Database)
 	if !isSQLite {
 		return &database{opened, t, func(sql string) error { return of.Try("SET LOCAL deadlock_timeout = 20; " + sql) }}

@@ -343,11 +343,20 @@ func (o *oracleSQL) array(object, rows, alias string) string {
 	return "(SELECT coalesce(json_agg(" + object + "), '[]') FROM (" + rows + ") " + alias + ")"
 }
 
-func (o *oracleSQL) keyOrder() []string {
-	if o.sharesKeys {
-		return []string{"id", "id COLLATE BINARY"}
+// keyOrder returns the terms that break ties among the rows of a table.
+func (o *oracleSQL) keyOrder(table string) []string {
+	key := []string{"id"}
+	if slices.Contains(o.keyedByLink, table) {
+		refs := referencesOf(table)
+		key = []string{refs[0].column, refs[1].column}
 	}
-	return []string{"id"}
+	order := slices.Clone(key)
+	for _, column := range key {
+		if o.sharesKeys {
+			order = append(order, column+" COLLATE BINARY")
+		}
+	}
+	return order
 }
 
 func orderAndLimit(order string, key []string, limit int) string {
@@ -390,9 +399,9 @@ func (o *oracleSQL) related(parent, parentTable string, inc query.Include) strin
 }
 
 func (o *oracleSQL) aggregate(parent, parentTable string, inc query.Include) string {
-	kind, _, column := inc.Target()
+	kind, table, column := inc.Target()
 	if kind == "one" { // An order names the id of such an include.
-		return "(SELECT id" + o.related(parent, parentTable, inc) + orderAndLimit(inc.Order, o.keyOrder(), 1) + ")"
+		return "(SELECT id" + o.related(parent, parentTable, inc) + orderAndLimit(inc.Order, o.keyOrder(table), 1) + ")"
 	}
 	return "(SELECT " + kind + "(" + cmp.Or(column, "*") + ")" + o.related(parent, parentTable, inc) + ")"
 }
@@ -406,9 +415,9 @@ func (o *oracleSQL) include(parent, parentTable string, inc query.Include) strin
 	alias := o.alias()
 	object := o.object(alias, table, shownColumns(table, inc.Columns), inc.Include)
 	if kind == "many" {
-		return o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, o.keyOrder(), inc.Limit), alias)
+		return o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, o.keyOrder(table), inc.Limit), alias)
 	}
-	return "(" + o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, o.keyOrder(), 1), alias) + " -> 0)"
+	return "(" + o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, o.keyOrder(table), 1), alias) + " -> 0)"
 }
 
 // result returns a statement for the results of a query.
@@ -431,7 +440,7 @@ func (o *oracleSQL) result(def query.Definition) string {
 		if def.Page.Size > 0 {
 			limit = def.Page.Size + 1
 		}
-		return o.forAll(o.array(object, rows+orderAndLimit(order, o.keyOrder(), limit), alias))
+		return o.forAll(o.array(object, rows+orderAndLimit(order, o.keyOrder(def.Entity), limit), alias))
 	}
 	names, list := slices.Clone(def.Group), slices.Clone(def.Group)
 	for _, name := range slices.Sorted(maps.Keys(def.Values)) {

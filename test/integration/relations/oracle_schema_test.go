@@ -33,6 +33,9 @@ type workspace struct {
 	joinsExactly bool
 	// timed means that each table has [endsColumn], which its entity hides.
 	timed bool
+	// keyedByLink has the junction tables whose primary key is their two references. Their ids can
+	// repeat.
+	keyedByLink []string
 	// stamp counts the statements that write. Each stores it in the column v of its rows.
 	stamp  int
 	issues int // that newIssue has made
@@ -188,6 +191,7 @@ func (w *workspace) createTable(table string, constrained int) (afterwards []str
 	junction := slices.Contains(junctionTables, table)
 	if junction && w.IntN(3) > 0 { // otherwise a link can exist twice
 		key = refs[0].column + ", " + refs[1].column
+		w.keyedByLink = append(w.keyedByLink, table)
 	}
 	if w.sharesKeys {
 		key = strings.ReplaceAll(key, "id", "id COLLATE BINARY")
