@@ -1,0 +1,249 @@
+package mysql
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// decoder turns the events of the log into transactions. The replica's goroutine owns it.
+//
+// The log consists of groups. Each begins with a GTID, and is one statement, or a transaction that
+// ends with an XID or a COMMIT. Few events stand between groups.
+type decoder struct {
+	s        *stream
+	server   *server
+	database string // folded
+	cascades *pastKeeper
+
+	file place // the start of the present file
+	// tx is the present group, or nil.
+	tx   *transaction
+	gtid string
+	// isStatement means that the present group ends with its first statement.
+	isStatement bool
+}
+
+// noForeignKeyChecks is the flag of a rows event whose session has foreign_key_checks=0.
+const noForeignKeyChecks = 2
+
+func newDecoder(s *stream, cascades *pastKeeper) *decoder {
+	server := s.d.server.Load()
+	return &decoder{s: s, server: server, database: server.fold(s.d.config.DBName), cascades: cascades, file: s.start.at.withOffset(0)}
+}
+
+// HandleEvent implements [replication.EventHandler]. An error ends the stream.
+func (dec *decoder) HandleEvent(event *replication.BinlogEvent) error {
+	switch event.Header.EventType {
+	case replication.HEARTBEAT_EVENT, replication.HEARTBEAT_LOG_EVENT_V2:
+		return nil
+	}
+	dec.s.d.feed.lastEvent.Store(time.Now().UnixNano())
+	if rotation, ok := event.Event.(*replication.RotateEvent); ok {
+		at := placeOf(string(rotation.NextLogName), rotation.Position)
+		dec.file = at.withOffset(0)
+		return dec.s.advance(at, "", nil, 0)
+	}
+	at := dec.file.withOffset(event.Header.LogPos)
+	err := dec.handle(event, at)
+	if err == nil && dec.tx == nil {
+		err = dec.s.advance(at, "", nil, 0)
+	}
+	return err
+}
+
+// handle reads an event that ends at a place.
+func (dec *decoder) handle(event *replication.BinlogEvent, at place) error {
+	switch event.Header.EventType {
+	case replication.ANONYMOUS_GTID_EVENT:
+		return errors.New("the log has a transaction without a GTID")
+	case replication.INCIDENT_EVENT, replication.EXECUTE_LOAD_QUERY_EVENT, replication.XA_PREPARE_LOG_EVENT:
+		return fmt.Errorf("the log has an event that cannot be followed: %s", event.Header.EventType)
+	}
+	switch e := event.Event.(type) {
+	case *replication.GTIDEvent:
+		dec.begin(gtidOf(e), true)
+	case *replication.GtidTaggedLogEvent:
+		dec.begin(gtidOf(&e.GTIDEvent), true)
+	case *replication.MariadbGTIDEvent:
+		dec.begin("", e.IsStandalone())
+	case *replication.TransactionPayloadEvent:
+		for _, packed := range e.Events {
+			if err := dec.handle(packed, at); err != nil {
+				return err
+			}
+		}
+	case *replication.RowsEvent:
+		return dec.handleRows(e)
+	case *replication.QueryEvent:
+		return dec.handleStatement(string(e.Query), string(e.Schema), at)
+	case *replication.XIDEvent:
+		return dec.commit(at)
+	}
+	return nil
+}
+
+func gtidOf(e *replication.GTIDEvent) string {
+	source := fmt.Sprintf("%x-%x-%x-%x-%x", e.SID[:4], e.SID[4:6], e.SID[6:8], e.SID[8:10], e.SID[10:])
+	if tag := e.Tag.String(); tag != "" {
+		source += ":" + tag
+	}
+	return fmt.Sprintf("%s:%d", source, e.GNO)
+}
+
+func (dec *decoder) begin(gtid string, isStatement bool) {
+	dec.tx = &transaction{tables: dec.s.beginGroup(), maxBytes: dec.s.d.opts.MaxTransaction, cascades: dec.cascades}
+	dec.gtid = gtid
+	dec.isStatement = isStatement
+}
+
+func (dec *decoder) commit(at place) error {
+	tx := dec.tx
+	if tx == nil {
+		return errors.New("the log has a commit outside a transaction")
+	}
+	dec.tx = nil
+	for _, lost := range tx.invalid {
+		dec.s.d.log.Info("rereading the live queries of a table", "table", lost.table.Name.Table, "reason", lost.reason)
+	}
+	changes, bytes := tx.finish()
+	return dec.s.advance(at, dec.gtid, changes, bytes)
+}
+
+// handleStatement reads transaction control. Any other statement ends the stream if it may concern
+// a followed table: it is DDL, or a write whose session does not log rows.
+func (dec *decoder) handleStatement(text, database string, at place) error {
+	switch {
+	case text == "BEGIN":
+		dec.isStatement = false
+		return nil
+	case text == "COMMIT":
+		return dec.commit(at)
+	case strings.HasPrefix(text, "SAVEPOINT "):
+		return nil
+	case text == "ROLLBACK", strings.HasPrefix(text, "ROLLBACK TO "), strings.HasPrefix(text, "XA "):
+		return fmt.Errorf("the log has a statement that cannot be followed: %.40s", text)
+	}
+	lower := strings.ToLower(text)
+	namesDatabase := hasName(lower, dec.database)
+	if namesDatabase || dec.server.fold(database) == dec.database {
+		names := dec.s.countStatement().names()
+		if i := slices.IndexFunc(names, func(name string) bool { return hasName(lower, name) }); i >= 0 {
+			return fmt.Errorf("%w: a logged statement names %s", feed.ErrAltered, names[i])
+		}
+		if namesDatabase && hasName(lower, "drop") && (hasName(lower, "database") || hasName(lower, "schema")) {
+			return fmt.Errorf("%w: the database may have been dropped", feed.ErrAltered)
+		}
+	}
+	if dec.isStatement {
+		return dec.commit(at)
+	}
+	return nil
+}
+
+// hasName reports whether a statement in lower case has a name as a whole word, also in a comment,
+// since the server runs some of those. A false alarm costs only a reset.
+func hasName(statement, name string) bool {
+	name = strings.ToLower(name)
+	// A quote within a name may be doubled, so the search is for the part before it.
+	name, _, _ = strings.Cut(strings.ReplaceAll(name, "`", `"`), `"`)
+	isWord := func(i int) bool {
+		if i < 0 || i >= len(statement) {
+			return false
+		}
+		b := statement[i]
+		return b >= 'a' && b <= 'z' || b >= '0' && b <= '9' || b == '_'
+	}
+	for from := 0; from <= len(statement); from++ {
+		offset := strings.Index(statement[from:], name)
+		if offset < 0 {
+			break
+		}
+		from += offset
+		if !isWord(from-1) && !isWord(from+len(name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// tableOf returns the followed table of a rows event, or nil.
+func (dec *decoder) tableOf(e *replication.RowsEvent) *table {
+	if dec.tx == nil || dec.server.fold(string(e.Table.Schema)) != dec.database {
+		return nil
+	}
+	return dec.tx.tables.byName[dec.server.fold(string(e.Table.Table))]
+}
+
+// decodeRows skips the rows of other tables, whose types the library may not know. It leaves an
+// event without rows if they are not needed or cannot be decoded.
+func (dec *decoder) decodeRows(e *replication.RowsEvent, data []byte) error {
+	at, err := e.DecodeHeader(data)
+	if err != nil {
+		return err
+	}
+	if t := dec.tableOf(e); t != nil && dec.tx.wants(t) && e.DecodeData(at, data) != nil {
+		e.Rows = nil
+	}
+	return nil
+}
+
+func (dec *decoder) handleRows(e *replication.RowsEvent) error {
+	t := dec.tableOf(e)
+	if t == nil {
+		return nil
+	}
+	if int(e.ColumnCount) < len(t.Columns) {
+		return errDescriptionChanged
+	}
+	// A cascade can follow from anything but an insert.
+	cascades := e.Flags&noForeignKeyChecks == 0 && e.Type() != replication.EnumRowsEventTypeInsert
+	rows, err := loggedRows(t, e)
+	switch {
+	case err != nil && cascades:
+		dec.tx.invalidateFamily(t, err.Error())
+	case err != nil:
+		dec.tx.invalidate(t, err.Error())
+	case e.Type() == replication.EnumRowsEventTypeInsert:
+		for _, r := range rows {
+			dec.tx.add(t, feed.Insert, nil, r)
+		}
+	case e.Type() == replication.EnumRowsEventTypeDelete:
+		dec.tx.deleteLogged(t, rows, cascades)
+	default:
+		for pair := range slices.Chunk(rows, 2) {
+			dec.tx.update(t, pair[0], pair[1], cascades)
+		}
+	}
+	return nil
+}
+
+var errPartialRows = errors.New("the log has only a part of its rows; see binlog_row_image and binlog_row_value_options")
+
+// loggedRows converts the rows of an event. An update has the old and the new one of each.
+func loggedRows(t *table, e *replication.RowsEvent) ([]row.Row, error) {
+	if e.Rows == nil {
+		return nil, errors.New("its rows are not decoded")
+	}
+	if e.Type() == replication.EnumRowsEventTypeUnknown {
+		return nil, errPartialRows
+	}
+	rows := make([]row.Row, len(e.Rows))
+	for i, cells := range e.Rows {
+		if skipped := e.SkippedColumns[i]; len(skipped) > 0 && skipped[0] < len(t.Columns) {
+			return nil, errPartialRows
+		}
+		var err error
+		if rows[i], err = t.logged(cells); err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}

@@ -1,0 +1,139 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tidewire/tidewire/live/row"
+)
+
+const (
+	// pastAge is the time after which a snapshot is replaced, so that InnoDB can purge old rows.
+	pastAge = time.Second
+	// pastTimeout bounds a statement of a past. The decoder waits for its lookups.
+	pastTimeout = 5 * time.Second
+)
+
+// pastKeeper has a recent [past] for the decoder of one stream. It takes no connection unless a
+// followed table has a cascading foreign key. It is safe for concurrent use.
+type pastKeeper struct {
+	s *stream
+
+	mu sync.Mutex // guards below, and is held during their statements
+	// next replaces current once the decoder has passed it. Either may be nil.
+	current, next *past
+}
+
+// run renews the past until the stream ends.
+func (k *pastKeeper) run() {
+	tick := time.NewTicker(pastAge)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-k.s.tablesChanged:
+		case <-k.s.life.Done():
+			return
+		}
+		if k.s.awaitTables(k.s.life) == nil {
+			k.renew()
+		}
+	}
+}
+
+// renew takes the next snapshot, unless the decoder has yet to pass the last one.
+func (k *pastKeeper) renew() {
+	if len(k.s.d.tables.Load().children) == 0 {
+		return
+	}
+	k.mu.Lock()
+	k.promoteLocked()
+	isWaiting := k.next != nil
+	k.mu.Unlock()
+	if isWaiting {
+		return
+	}
+	next, err := k.take()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err != nil { // An old snapshot must not stay for as long as the failures last.
+		k.s.d.log.Debug("no snapshot for cascades", "error", err)
+		k.release(k.current)
+		k.current = nil
+	}
+	k.next = next
+	k.promoteLocked()
+}
+
+func (k *pastKeeper) take() (*past, error) {
+	d := k.s.d
+	ctx, cancel := context.WithTimeout(k.s.life, pastTimeout)
+	defer cancel()
+	c, err := d.acquire(ctx, d.cascades)
+	if err != nil {
+		return nil, err
+	}
+	p := &past{conn: c, latest: map[*row.Table]map[row.Value]row.Row{}, invalid: map[*row.Table]bool{}}
+	p.window, p.tables = k.s.openWindow()
+	p.upper, err = k.s.takeSnapshot(ctx, c, p.window)
+	for errors.Is(err, errRetake) {
+		p.upper, err = k.s.takeSnapshot(ctx, c, p.window)
+	}
+	if err == nil {
+		_, err = c.ExecContext(ctx, "SAVEPOINT unlocked")
+	}
+	if err != nil {
+		k.release(p)
+		return nil, err
+	}
+	return p, nil
+}
+
+func (k *pastKeeper) promoteLocked() {
+	if k.next == nil {
+		return
+	}
+	k.s.mu.Lock()
+	hasPassed := k.s.decoded >= k.next.upper
+	k.s.mu.Unlock()
+	if hasPassed {
+		k.release(k.current)
+		k.current = k.next
+		k.next = nil
+	}
+}
+
+// release ends a past, which may be nil.
+func (k *pastKeeper) release(p *past) {
+	if p != nil {
+		k.s.closeWindow(p.window)
+		k.s.d.cascades.rollBackAndRelease(p.conn)
+	}
+}
+
+// close is called when neither the decoder nor run is at work.
+func (k *pastKeeper) close() {
+	k.release(k.current)
+	k.release(k.next)
+}
+
+// children returns the rows that refer to any of some parents, after the changes that an open
+// transaction has so far.
+func (k *pastKeeper) children(open *transaction, ref reference, parents []row.Row) ([]row.Row, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.promoteLocked()
+	if k.current == nil {
+		return nil, errNoPast
+	}
+	committed, isComplete := k.s.drain(k.current.window)
+	if !isComplete {
+		return nil, errNoPast
+	}
+	k.current.overlay(committed, open)
+	ctx, cancel := context.WithTimeout(k.s.life, pastTimeout)
+	defer cancel()
+	return k.current.children(ctx, ref, parents)
+}

@@ -1,0 +1,66 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+// place is a position in one server's log: the number of a file, and then an offset in it. It is
+// also the ID of the transaction that ends there.
+type place uint64
+
+const offsetBits = 40
+
+func placeOf(file string, offset uint64) place {
+	number, _ := strconv.ParseUint(file[strings.LastIndex(file, ".")+1:], 10, 64) // The server numbers its files.
+	return place(number<<offsetBits | offset)
+}
+
+// parsePlace takes the texts in which the server shows a position.
+func parsePlace(file, offset string) place {
+	n, _ := strconv.ParseUint(offset, 10, 64) // The server shows a number.
+	return placeOf(file, n)
+}
+
+func (p place) offset() uint64 { return uint64(p) & (1<<offsetBits - 1) }
+
+// withOffset returns another place in the same file.
+func (p place) withOffset(offset uint32) place { return p - place(p.offset()) + place(offset) }
+
+// position puts the number of a stream first, because the next one may follow another server.
+func (p place) position(stream uint64) feed.Position {
+	return feed.Position(fmt.Sprintf("%08x%016x", stream, uint64(p)))
+}
+
+// logEnd is the end of a server's log at one time.
+type logEnd struct {
+	server string // see [server.identitySQL]
+	file   string
+	at     place
+}
+
+var errNoLog = errors.New("mysql: the server keeps no binary log")
+
+// readLogEnd runs some statements that return no rows, and then reads the end of the log, in one
+// round trip. before is empty, or ends with a semicolon.
+func (d *Database) readLogEnd(ctx context.Context, db querier, before string) (logEnd, error) {
+	server := d.server.Load()
+	rows, err := texts(ctx, db, before+server.statusSQL()+"; SELECT "+server.identitySQL())
+	if err != nil {
+		return logEnd{}, err
+	}
+	return parseLogEnd(rows)
+}
+
+// parseLogEnd takes the row of the log's status, and that of the server's identity.
+func parseLogEnd(rows [][]string) (logEnd, error) {
+	if len(rows) != 2 {
+		return logEnd{}, errNoLog
+	}
+	return logEnd{server: rows[1][0], file: rows[0][0], at: parsePlace(rows[0][0], rows[0][1])}, nil
+}

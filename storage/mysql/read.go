@@ -1,0 +1,168 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/feed"
+)
+
+// fence includes the transactions up to a place.
+type fence struct {
+	at place
+	// s is nil if the feed was down. upper is the end of the log after the snapshot was taken.
+	s     *stream
+	upper place
+}
+
+// Includes implements [feed.Fence].
+func (f fence) Includes(tx *feed.Tx) bool { return place(tx.ID) <= f.at }
+
+// Delivered implements [sqlinfo.DeliveredFence].
+func (f fence) Delivered() bool {
+	if f.s == nil {
+		return false
+	}
+	f.s.mu.Lock()
+	defer f.s.mu.Unlock()
+	return f.s.deliveredLocked() >= f.upper
+}
+
+type snapshot struct {
+	*conn
+	fence fence
+}
+
+// Fence implements [feed.Snapshot].
+func (s snapshot) Fence() feed.Fence { return s.fence }
+
+// errRetake means that a snapshot has no known place in the log, but that a later one may.
+var errRetake = errors.New("mysql: the snapshot must be taken again")
+
+// Read implements [feed.Database].
+func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error {
+	return d.borrow(ctx, d.reads, func(c *conn) error {
+		at, err := c.begin(ctx)
+		if err != nil {
+			return err
+		}
+		if err := f(snapshot{c, at}); err != nil {
+			return err
+		}
+		return c.finish(ctx, at.s)
+	})
+}
+
+// begin takes a snapshot, and finds its place in the log.
+func (c *conn) begin(ctx context.Context) (fence, error) {
+	delay := backoff.Backoff{Initial: 100 * time.Microsecond, Max: 100 * time.Millisecond, Jitter: true}
+	for attempt := 1; ; attempt++ {
+		at, err := c.tryBegin(ctx, c.d.feed.current())
+		if !errors.Is(err, errRetake) && !errors.Is(err, errEnded) {
+			return at, err
+		}
+		if !backoff.Sleep(ctx, delay.Delay(attempt)) {
+			return fence{}, ctx.Err()
+		}
+	}
+}
+
+func (c *conn) tryBegin(ctx context.Context, s *stream) (fence, error) {
+	if s == nil {
+		// The reset of the next stream voids this read, so its place does not matter.
+		_, err := c.ExecContext(ctx, c.limitSQL(ctx)+beginSnapshot)
+		return fence{}, classify(err)
+	}
+	w, _ := s.openWindow()
+	defer s.closeWindow(w)
+	upper, err := s.takeSnapshot(ctx, c, w)
+	if err != nil || c.d.maria {
+		return fence{at: upper, s: s, upper: upper}, err
+	}
+	if err := s.awaitDecoded(ctx, upper); err != nil {
+		return fence{}, err
+	}
+	txs, isComplete := s.drain(w)
+	if !isComplete {
+		return fence{}, errRetake
+	}
+	at, err := c.locate(ctx, w.from, upper, txs)
+	return fence{at: at, s: s, upper: upper}, err
+}
+
+// beginSnapshot also ends the snapshot of an earlier attempt.
+const beginSnapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
+
+// takeSnapshot begins a snapshot that includes all transactions before a window. It returns a place
+// after which the snapshot includes none. On MariaDB, it includes exactly those up to there.
+func (s *stream) takeSnapshot(ctx context.Context, c *conn, w *window) (upper place, err error) {
+	server := s.d.server.Load()
+	identity := "; SELECT " + server.identitySQL()
+	var end logEnd
+	isBehind := false
+	if s.d.maria {
+		rows, err := texts(ctx, c, c.limitSQL(ctx)+beginSnapshot+"; SHOW STATUS LIKE 'binlog_snapshot_%'"+identity)
+		if err != nil {
+			return 0, err
+		}
+		end = logEnd{server: rows[2][0], at: parsePlace(rows[0][1], rows[1][1])}
+		isBehind = end.at < w.from
+	} else {
+		// A transaction reaches the log before queries see it. They see transactions in its order.
+		wait := fmt.Sprintf("SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 1); ", sqltext.Literal(w.gtids))
+		rows, err := texts(ctx, c, c.limitSQL(ctx)+wait+beginSnapshot+"; "+server.statusSQL()+identity)
+		if err != nil {
+			return 0, err
+		}
+		if end, err = parseLogEnd(rows[1:]); err != nil {
+			return 0, err
+		}
+		isBehind = rows[0][0] != "0"
+	}
+	switch {
+	case end.server != s.start.server:
+		// The connection or the stream is left over from before a failover, so both end.
+		s.end(errOtherServer)
+		_ = c.Close()
+		return 0, errOtherServer
+	case isBehind:
+		return 0, errRetake
+	}
+	return end.at, nil
+}
+
+// limitSQL returns a statement that makes the server give up a SELECT soon after the deadline of
+// ctx. The server would otherwise finish it for a connection that has long been closed. The result
+// is empty if the session has that limit.
+func (c *conn) limitSQL(ctx context.Context) string {
+	var limit time.Duration
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = max(0, time.Until(deadline)).Truncate(time.Second) + 2*time.Second
+	}
+	if limit == c.limit {
+		return ""
+	}
+	c.limit = limit
+	return c.d.server.Load().limitSQL(limit) + "; "
+}
+
+// finish ends a snapshot. It fails with [feed.ErrAltered] if a followed table may have been altered
+// since its start, because a snapshot lacks the rows of a table that has been swapped in.
+func (c *conn) finish(ctx context.Context, s *stream) error {
+	if s == nil {
+		_, err := c.ExecContext(ctx, "ROLLBACK")
+		return err
+	}
+	end, err := s.readEnd(ctx, c, "ROLLBACK; ")
+	if err == nil {
+		err = s.awaitDecoded(ctx, end)
+	}
+	if cause := context.Cause(s.life); errors.Is(cause, feed.ErrAltered) {
+		return cause
+	}
+	return unlessEnded(err)
+}
