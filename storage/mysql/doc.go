@@ -12,8 +12,8 @@
 //
 // # Reads
 //
-// MariaDB reports the position of a snapshot in the log. On MySQL, a read finds it by comparing
-// rows: see [conn.locate]. Reads wait for the decoder, so a lagging feed delays them.
+// A read finds the position of its snapshot in the log by comparing rows: see [conn.locate]. It
+// waits for the decoder, so a lagging feed delays reads.
 //
 // # Cascades
 //

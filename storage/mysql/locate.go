@@ -31,8 +31,8 @@ func recordOf(c feed.Change) record { return record{c.Table, c.Table.KeyOf(chang
 //
 // It reads the rows that those have changed, and returns the earliest place at which the log has
 // them as the snapshot does. If a row goes from 1 to 2 to 3 and the snapshot has 2, that is after
-// the first transaction. If several places match, all followed tables are the same at each, so any
-// is right.
+// the first transaction. If a row has come back to a value, the earliest place lets the reader see
+// what it was in between.
 func (c *conn) locate(ctx context.Context, lower, upper place, txs []*feed.Tx) (place, error) {
 	if later := slices.IndexFunc(txs, func(tx *feed.Tx) bool { return place(tx.ID) > upper }); later >= 0 {
 		txs = txs[:later]

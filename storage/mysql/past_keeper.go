@@ -79,7 +79,9 @@ func (k *pastKeeper) take() (*past, error) {
 	p.window, p.tables = k.s.openWindow()
 	p.upper, err = k.s.takeSnapshot(ctx, c, p.window)
 	for errors.Is(err, errRetake) {
-		p.upper, err = k.s.takeSnapshot(ctx, c, p.window)
+		if _, err = c.ExecContext(ctx, "ROLLBACK"); err == nil {
+			p.upper, err = k.s.takeSnapshot(ctx, c, p.window)
+		}
 	}
 	if err == nil {
 		_, err = c.ExecContext(ctx, "SAVEPOINT unlocked")
@@ -92,13 +94,7 @@ func (k *pastKeeper) take() (*past, error) {
 }
 
 func (k *pastKeeper) promoteLocked() {
-	if k.next == nil {
-		return
-	}
-	k.s.mu.Lock()
-	hasPassed := k.s.decoded >= k.next.upper
-	k.s.mu.Unlock()
-	if hasPassed {
+	if k.next != nil && k.s.decodedSoFar() >= k.next.upper {
 		k.release(k.current)
 		k.current = k.next
 		k.next = nil

@@ -49,15 +49,16 @@ var errNoLog = errors.New("mysql: the server keeps no binary log")
 // readLogEnd runs some statements that return no rows, and then reads the end of the log, in one
 // round trip. before is empty, or ends with a semicolon.
 func (d *Database) readLogEnd(ctx context.Context, db querier, before string) (logEnd, error) {
-	server := d.server.Load()
-	rows, err := texts(ctx, db, before+server.statusSQL()+"; SELECT "+server.identitySQL())
+	rows, err := texts(ctx, db, before+d.server.Load().logEndSQL())
 	if err != nil {
 		return logEnd{}, err
 	}
 	return parseLogEnd(rows)
 }
 
-// parseLogEnd takes the row of the log's status, and that of the server's identity.
+func (s *server) logEndSQL() string { return s.statusSQL() + "; SELECT " + s.identitySQL() }
+
+// parseLogEnd takes the rows of [server.logEndSQL].
 func parseLogEnd(rows [][]string) (logEnd, error) {
 	if len(rows) != 2 {
 		return logEnd{}, errNoLog

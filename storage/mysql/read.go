@@ -65,6 +65,9 @@ func (c *conn) begin(ctx context.Context) (fence, error) {
 		if !errors.Is(err, errRetake) && !errors.Is(err, errEnded) {
 			return at, err
 		}
+		if _, err := c.ExecContext(ctx, "ROLLBACK"); err != nil {
+			return fence{}, err
+		}
 		if !backoff.Sleep(ctx, delay.Delay(attempt)) {
 			return fence{}, ctx.Err()
 		}
@@ -73,15 +76,16 @@ func (c *conn) begin(ctx context.Context) (fence, error) {
 
 func (c *conn) tryBegin(ctx context.Context, s *stream) (fence, error) {
 	if s == nil {
-		// The reset of the next stream voids this read, so its place does not matter.
+		// The reset of the next stream voids this read. The sink may still be getting the last one.
+		at := fence{at: c.d.feed.lastDecoded()}
 		_, err := c.ExecContext(ctx, c.limitSQL(ctx)+beginSnapshot)
-		return fence{}, classify(err)
+		return at, classify(err)
 	}
 	w, _ := s.openWindow()
 	defer s.closeWindow(w)
 	upper, err := s.takeSnapshot(ctx, c, w)
-	if err != nil || c.d.maria {
-		return fence{at: upper, s: s, upper: upper}, err
+	if err != nil {
+		return fence{}, err
 	}
 	if err := s.awaitDecoded(ctx, upper); err != nil {
 		return fence{}, err
@@ -94,42 +98,34 @@ func (c *conn) tryBegin(ctx context.Context, s *stream) (fence, error) {
 	return fence{at: at, s: s, upper: upper}, err
 }
 
-// beginSnapshot also ends the snapshot of an earlier attempt.
 const beginSnapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
 
 // takeSnapshot begins a snapshot that includes all transactions before a window. It returns a place
-// after which the snapshot includes none. On MariaDB, it includes exactly those up to there.
+// after which the snapshot includes none.
 func (s *stream) takeSnapshot(ctx context.Context, c *conn, w *window) (upper place, err error) {
-	server := s.d.server.Load()
-	identity := "; SELECT " + server.identitySQL()
-	var end logEnd
-	isBehind := false
-	if s.d.maria {
-		rows, err := texts(ctx, c, c.limitSQL(ctx)+beginSnapshot+"; SHOW STATUS LIKE 'binlog_snapshot_%'"+identity)
-		if err != nil {
-			return 0, err
-		}
-		end = logEnd{server: rows[2][0], at: parsePlace(rows[0][1], rows[1][1])}
-		isBehind = end.at < w.from
-	} else {
-		// A transaction reaches the log before queries see it. They see transactions in its order.
-		wait := fmt.Sprintf("SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 1); ", sqltext.Literal(w.gtids))
-		rows, err := texts(ctx, c, c.limitSQL(ctx)+wait+beginSnapshot+"; "+server.statusSQL()+identity)
-		if err != nil {
-			return 0, err
-		}
-		if end, err = parseLogEnd(rows[1:]); err != nil {
-			return 0, err
-		}
-		isBehind = rows[0][0] != "0"
+	// A transaction reaches the log before queries see it, so the first statement asks about that.
+	// MariaDB also reports the place of a snapshot in these variables. But all sessions share them,
+	// so one that reads them at the same time as another can get the other's.
+	isVisible := "SHOW STATUS LIKE 'binlog_snapshot_%'"
+	answers := 2
+	if !s.d.maria {
+		isVisible = fmt.Sprintf("SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 1)", sqltext.Literal(w.gtids))
+		answers = 1
 	}
+	rows, err := texts(ctx, c, c.limitSQL(ctx)+isVisible+"; "+beginSnapshot+"; "+s.d.server.Load().logEndSQL())
+	if err != nil {
+		return 0, err
+	}
+	end, err := parseLogEnd(rows[answers:])
 	switch {
-	case end.server != s.start.server:
+	case err != nil:
+		return 0, err
+	case end.server != s.start.server || end.at < w.from:
 		// The connection or the stream is left over from before a failover, so both end.
 		s.end(errOtherServer)
 		_ = c.Close()
 		return 0, errOtherServer
-	case isBehind:
+	case s.d.maria && parsePlace(rows[0][1], rows[1][1]) < w.from, !s.d.maria && rows[0][0] != "0":
 		return 0, errRetake
 	}
 	return end.at, nil

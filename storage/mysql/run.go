@@ -41,6 +41,17 @@ func (f *feedState) currentOrNext() (*stream, <-chan struct{}) {
 	return f.stream, nil
 }
 
+// lastDecoded returns how far the last stream has come, or zero.
+func (f *feedState) lastDecoded() place {
+	f.mu.Lock()
+	s := f.stream
+	f.mu.Unlock()
+	if s == nil || s.life.Err() == nil {
+		return 0
+	}
+	return s.decodedSoFar()
+}
+
 func (f *feedState) set(s *stream) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

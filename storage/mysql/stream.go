@@ -121,6 +121,12 @@ func (s *stream) await(ctx context.Context, isDone func() bool) error {
 	}
 }
 
+func (s *stream) decodedSoFar() place {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.decoded
+}
+
 func (s *stream) awaitDecoded(ctx context.Context, at place) error {
 	return s.await(ctx, func() bool { return s.decoded >= at })
 }
@@ -136,9 +142,7 @@ func (s *stream) deliveredLocked() place {
 // readEnd is [Database.readLogEnd] for the stream's server. It ends the stream, and returns
 // errEnded, if another one answers.
 func (s *stream) readEnd(ctx context.Context, db querier, before string) (place, error) {
-	s.mu.Lock()
-	decoded := s.decoded
-	s.mu.Unlock()
+	decoded := s.decodedSoFar()
 	end, err := s.d.readLogEnd(ctx, db, before)
 	if err == nil && (end.server != s.start.server || end.at < decoded) {
 		s.end(errOtherServer)

@@ -73,10 +73,10 @@ type storedColumn struct {
 	// unsignedBits is the width of an unsigned integer, which the log may have as a negative one.
 	unsignedBits int
 	// width is the length of a binary string whose trailing zero bytes the log drops.
-	width    int
-	isLatin1 bool
-	members  []string // of a SET
-	isVirtual bool // The column is generated, and not stored.
+	width     int
+	isLatin1  bool
+	members   []string // of a SET
+	isVirtual bool     // The column is generated, and not stored.
 }
 
 var (
