@@ -51,6 +51,9 @@ func (dec *decoder) HandleEvent(event *replication.BinlogEvent) error {
 		dec.file = at.withOffset(0)
 		return dec.s.advance(at, "", nil, 0)
 	}
+	if event.Header.EventType == replication.FORMAT_DESCRIPTION_EVENT {
+		return nil // It opens each stream, and on MariaDB then gets a position beyond the log's end.
+	}
 	at := dec.file.withOffset(event.Header.LogPos)
 	err := dec.handle(event, at)
 	if err == nil && dec.tx == nil {
