@@ -20,7 +20,7 @@ type filterVectors struct {
 	Rows      []map[string]json.RawMessage
 	Cases     []struct {
 		Name    string
-		Engine  string // empty for both
+		Engine  string // empty for all
 		Input   json.RawMessage
 		IDs     []int64
 		Invalid bool
@@ -35,6 +35,7 @@ type filterTemplate struct {
 type filterSort struct {
 	query.Ordering
 	NullsLast bool
+	Following []query.OrderingKey
 }
 
 func filterVectorTable(engine row.Engine) *row.Table {
@@ -43,6 +44,9 @@ func filterVectorTable(engine row.Engine) *row.Table {
 		text = row.SQLiteType("TEXT", "", false)
 		number = row.SQLiteType("INTEGER", "", false)
 		flag = row.SQLiteType("BOOLEAN", "", false)
+	}
+	if engine == row.MySQL { // Its texts keep the collation C here, so that memory can sort them.
+		text.Engine, number.Engine, flag.Engine = engine, engine, engine
 	}
 	return table(engine, []testColumn{
 		{name: "state", typ: text},
@@ -105,7 +109,7 @@ func TestFiltersAndSortsOfTheSharedVectors(t *testing.T) {
 	if err := json.Unmarshal(text, &vectors); err != nil {
 		t.Fatal(err)
 	}
-	for _, engine := range []row.Engine{row.PostgreSQL, row.SQLite} {
+	for _, engine := range []row.Engine{row.PostgreSQL, row.SQLite, row.MySQL} {
 		tab := filterVectorTable(engine)
 		q, err := query.Compile(query.Definition{
 			Name: "issues", Entity: "issue",

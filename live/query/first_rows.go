@@ -10,8 +10,7 @@ import (
 // Without an incremental sort, no index serves an order that ends with the bytes of a text key. So
 // the newest 20 rows would be sorted out of all. The statement first finds out how far they reach:
 //
-//	… AND at >= (SELECT min(_reach) FROM
-//		(SELECT at AS _reach FROM t WHERE … ORDER BY at DESC LIMIT 20) AS _first)
+//	… AND at >= coalesce((SELECT at FROM t WHERE … ORDER BY at DESC LIMIT 19, 1), the minimum)
 //
 // An index on at serves both parts, and only those rows and their ties are sorted.
 
@@ -26,8 +25,8 @@ func (w *writer) canBoundFirstRows() bool {
 	if !endsInBytes || first.Bytes || q.isTerm(first) || w.movesNulls(first) {
 		return false
 	}
-	switch q.terms[first.Column].Type.Kind { // min and max agree with the order of these kinds.
-	case row.Int, row.Float, row.Numeric, row.Text, row.Timestamp, row.TimestampTZ, row.Date:
+	switch q.terms[first.Column].Type.Kind {
+	case row.Int, row.Timestamp, row.TimestampTZ, row.Date:
 		return true
 	}
 	return false
@@ -37,13 +36,17 @@ func (w *writer) canBoundFirstRows() bool {
 func (w *writer) boundFirstRows(rows string, limit int) {
 	first := w.q.order[0]
 	column := w.columnSQL(first.Column)
-	operator, extreme := " <= ", "max"
+	operator, end := " <= ", int64(row.Infinity)
 	if first.Desc {
-		operator, extreme = " >= ", "min"
+		operator, end = " >= ", row.NegInfinity
 	}
-	w.text(" AND (", column, operator, "(SELECT ", extreme, "(_reach) FROM (SELECT ", column, " AS _reach", rows, " ORDER BY ")
+	t, farthest := w.q.terms[first.Column].Type, row.TimestampValue(end)
+	if t.Kind == row.Int {
+		farthest = row.IntValue(end)
+	}
+	w.text(" AND (", column, operator, "coalesce((SELECT ", column, rows, " ORDER BY ")
 	w.orderKeys(w.q.order[:1], 0)
-	w.text(" LIMIT ", strconv.Itoa(limit), ") AS _first)")
+	w.text(" LIMIT ", strconv.Itoa(limit-1), ", 1), ", w.placeholder(farthest, t), ")")
 	if !w.q.terms[first.Column].NotNull {
 		w.text(" OR ", column, " IS NULL")
 	}

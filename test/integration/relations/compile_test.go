@@ -22,7 +22,7 @@ func TestRandomSubqueriesAtRest(t *testing.T) {
 			for range 50 {
 				q, actor := w.query("q"), r.IntN(3)
 				b, oracle := bind(q, "", claimsOf(actor)), w.oracle(q.Definition, actor)
-				want := db.rows(q.Table, oracle)
+				want := w.reference.rows(q.Table, oracle)
 				if got := db.rows(q.Table, b.SQL(query.Read{})); ids(got) != ids(want) {
 					t.Fatalf("%s\ngot %s, want %s", oracle.SQL, ids(got), ids(want))
 				}

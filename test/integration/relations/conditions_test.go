@@ -100,8 +100,9 @@ func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 				e.settle(slices.Collect(maps.Keys(oracles))...)
 				release, sql := e.holdReads(), w.transaction(r)
 				_ = db.try(sql) // may violate a key
+				w.updateReference(db)
 				for en, oracle := range oracles {
-					hidden := db.hiddenKeys(en.Query().Table, oracle)
+					hidden := w.reference.hiddenKeys(en.Query().Table, oracle)
 					testenv.Eventually(t, "the revocation by "+sql+" in "+oracle.SQL, func() bool {
 						return !showsAny(en, hidden)
 					})

@@ -29,7 +29,7 @@ func (w *world) transaction(r *rand.Rand) string {
 			"SAVEPOINT s; DELETE FROM "+table+"; ROLLBACK TO s; RELEASE s",
 		))
 	}
-	return strings.Join(all, "; ")
+	return w.spell(strings.Join(all, "; "))
 }
 
 // After concurrent writers, late reads and killed connections, each actor has the right result.
@@ -117,11 +117,12 @@ func converge(t *testing.T, db *database, e *engine, w *world) {
 			db.exec("TRUNCATE " + pick(w.Rand, w.names...))
 		}
 		e.settle(entries...)
-		compareTwins(t, db, e, twins)
-		o := &oracle{w, db, map[string][]row.Row{}}
+		w.updateReference(db)
+		compareTwins(t, w.reference, e, twins)
+		o := &oracle{w, w.reference, map[string][]row.Row{}}
 		for _, en := range entries {
 			if round == 0 && !slices.Contains(pinned, en) {
-				compareExplanations(t, db, e, w, en, actors[en])
+				compareExplanations(t, w.reference, e, w, en, actors[en])
 			}
 			q := en.Query()
 			want := o.objects(q.Table, oracles[en].SQL, q.Definition.Include, actors[en])

@@ -25,7 +25,7 @@ func (w *world) twins(e *engine, def query.Definition, i int) map[*live.Entry]st
 	plain := func(sql string) string {
 		return strings.ReplaceAll(sql, "$actor.id", "CAST($actor.id AS "+w.tables[def.From].Columns[0].Type.Name+")")
 	}
-	out, from, order := map[*live.Entry]string{}, " FROM "+def.From+" WHERE "+w.expand(def.Where), " ORDER BY n DESC, id, u"
+	out, from, order := map[*live.Entry]string{}, " FROM "+def.From+" WHERE "+w.expand(def.Where), w.orderBy("n DESC", "id", "u")
 	open := func(twin query.Definition, oracle string) {
 		en, err := e.try(twin, "")
 		check(e.t, err)
@@ -33,13 +33,22 @@ func (w *world) twins(e *engine, def query.Definition, i int) map[*live.Entry]st
 		out[e.open(en.Query().Definition.Name, "", 0)] = strings.ReplaceAll(oracle, "$actor.id", "'0'")
 	}
 	sql := "SELECT *" + from + order + strings.Repeat(fmt.Sprint(" LIMIT ", def.Limit), min(def.Limit, 1))
-	open(query.Definition{SQL: plain(sql), Key: []string{"id", "u"}, Entities: all}, sql)
+	kinds := 4
+	if w.tables[def.From].Engine == row.MySQL { // It has only the totals.
+		kinds = 2
+	} else {
+		open(query.Definition{SQL: plain(sql), Key: []string{"id", "u"}, Entities: all}, sql)
+	}
 	totals := query.Definition{Entity: "all " + def.From, Where: def.Where, Values: map[string]string{"c": "count(*)", "hi": "max(b)", "lo": "min(n)", "s": "sum(n)"}}
-	const values = "count(*) AS c, max(b), min(n), sum(n)"
-	switch entity := w.names[i%3]; i % 4 {
+	values := "count(*) AS c, max(b), min(n), sum(n)"
+	if w.loose { // Only the database knows the largest text.
+		totals.Values["hi"] = "count(b)"
+		values = strings.Replace(values, "max(b)", "count(b)", 1)
+	}
+	switch entity := w.names[i%3]; i % kinds {
 	case 0:
 		totals.Group, totals.Order, totals.Limit = []string{"a"}, "c DESC", 3
-		open(totals, "SELECT a, "+values+from+" GROUP BY a ORDER BY c DESC, a LIMIT 3")
+		open(totals, "SELECT a, "+values+from+" GROUP BY a"+w.orderBy("c DESC", "a")+" LIMIT 3")
 	case 1:
 		open(totals, "SELECT "+values+from)
 	case 2:

@@ -73,7 +73,7 @@ func (o *oracle) include(inc query.Include, parent map[string]any, actor int) an
 		return o.objects(&table, "SELECT "+kind+"(n)"+from, nil, actor)[0]["n"]
 	}
 	rows := []any{}
-	for _, object := range o.objects(&table, fmt.Sprint("SELECT *", from, " ORDER BY ", inc.Order, ", id LIMIT ", cmp.Or(inc.Limit, 99)), inc.Include, actor) {
+	for _, object := range o.objects(&table, fmt.Sprint("SELECT *", from, o.orderBy(inc.Order, "id"), " LIMIT ", cmp.Or(inc.Limit, 99)), inc.Include, actor) {
 		rows = append(rows, object)
 	}
 	if kind == "one" {

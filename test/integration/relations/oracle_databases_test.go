@@ -4,15 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -51,6 +54,46 @@ func openSQLiteForSeed(t testing.TB, seed uint64) *database {
 		db.try = file.Try
 	}
 	return db
+}
+
+func openMySQLForSeed(t testing.TB, _ uint64) *database {
+	return open(t, app.NewDatabase(t, app.MySQL))
+}
+
+// copyToReference returns a SQLite database with the rows of a MySQL one, which could not run the
+// oracle's SQL. Both sort NULL and the workspace's titles alike.
+func (tr *trial) copyToReference(db *database) *database {
+	var statements []string
+	for _, table := range slices.Concat(entityTables, junctionTables) {
+		columns := "id integer, v integer, title text COLLATE NOCASE, points integer, big bigint, amount numeric, body text"
+		for _, ref := range referencesOf(table) {
+			columns += ", " + ref.column + " integer"
+		}
+		statements = append(statements, fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (%s); DELETE FROM %[1]s", table, columns))
+		for _, column := range slices.DeleteFunc(columnsOf(table), func(c string) bool { return !strings.HasSuffix(c, "id") }) {
+			statements = append(statements, fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s_%s ON %[1]s (%[2]s)", table, column))
+		}
+		statements = append(statements, db.insertsOf(db.table(table))...)
+	}
+	if tr.reference == nil {
+		tr.reference = openSQLite(tr.t)
+	}
+	tr.reference.exec(strings.Join(statements, "; "))
+	return tr.reference
+}
+
+// insertsOf returns statements that give another database the rows of a table.
+func (db *database) insertsOf(table *row.Table) (statements []string) {
+	for _, r := range db.rows(table, query.Statement{SQL: "SELECT * FROM " + table.Table}) {
+		literals := slices.Repeat([]string{"NULL"}, len(r))
+		for i, v := range r {
+			if !v.IsNull() {
+				literals[i] = sqltext.Literal(v.String())
+			}
+		}
+		statements = append(statements, "INSERT INTO "+table.Table+" VALUES ("+strings.Join(literals, ", ")+")")
+	}
+	return statements
 }
 
 // withoutFeed is a database whose changes never arrive, for an engine that only reads.

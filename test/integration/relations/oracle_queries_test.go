@@ -329,7 +329,7 @@ func (o *oracleSQL) object(alias, table string, columns []string, includes map[s
 	for _, name := range slices.Sorted(maps.Keys(includes)) {
 		members = append(members, "'"+name+"', "+o.include(alias, table, includes[name]))
 	}
-	if o.engine == row.SQLite {
+	if o.engine != row.PostgreSQL {
 		return "json_object(" + strings.Join(members, ", ") + ")"
 	}
 	return "json_build_object(" + strings.Join(members, ", ") + ")"
@@ -337,7 +337,7 @@ func (o *oracleSQL) object(alias, table string, columns []string, includes map[s
 
 // array returns a JSON array with an object for each row of a SELECT.
 func (o *oracleSQL) array(object, rows, alias string) string {
-	if o.engine == row.SQLite {
+	if o.engine != row.PostgreSQL {
 		return "json((SELECT json_group_array(" + object + ") FROM (" + rows + ") " + alias + "))"
 	}
 	return "(SELECT coalesce(json_agg(" + object + "), '[]') FROM (" + rows + ") " + alias + ")"
@@ -359,7 +359,11 @@ func (o *oracleSQL) keyOrder(table string) []string {
 	return order
 }
 
-func orderAndLimit(order string, key []string, limit int) string {
+func (o *oracleSQL) orderAndLimit(order string, key []string, limit int) string {
+	lastTerm := order[strings.LastIndex(order, ",")+1:]
+	if o.engine == row.MySQL && strings.Contains(lastTerm, " DESC") { // The key follows that direction.
+		key = []string{strings.Join(key, " DESC, ") + " DESC"}
+	}
 	terms := slices.DeleteFunc(append([]string{order}, key...), func(term string) bool { return term == "" })
 	if len(terms) == 0 {
 		return ""
@@ -401,7 +405,7 @@ func (o *oracleSQL) related(parent, parentTable string, inc query.Include) strin
 func (o *oracleSQL) aggregate(parent, parentTable string, inc query.Include) string {
 	kind, table, column := inc.Target()
 	if kind == "one" { // An order names the id of such an include.
-		return "(SELECT id" + o.related(parent, parentTable, inc) + orderAndLimit(inc.Order, o.keyOrder(table), 1) + ")"
+		return "(SELECT id" + o.related(parent, parentTable, inc) + o.orderAndLimit(inc.Order, o.keyOrder(table), 1) + ")"
 	}
 	return "(SELECT " + kind + "(" + cmp.Or(column, "*") + ")" + o.related(parent, parentTable, inc) + ")"
 }
@@ -415,9 +419,9 @@ func (o *oracleSQL) include(parent, parentTable string, inc query.Include) strin
 	alias := o.alias()
 	object := o.object(alias, table, shownColumns(table, inc.Columns), inc.Include)
 	if kind == "many" {
-		return o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, o.keyOrder(table), inc.Limit), alias)
+		return o.array(object, "SELECT *"+from+o.orderAndLimit(inc.Order, o.keyOrder(table), inc.Limit), alias)
 	}
-	return "(" + o.array(object, "SELECT *"+from+orderAndLimit(inc.Order, o.keyOrder(table), 1), alias) + " -> 0)"
+	return "(" + o.array(object, "SELECT *"+from+o.orderAndLimit(inc.Order, o.keyOrder(table), 1), alias) + " -> 0)"
 }
 
 // result returns a statement for the results of a query.
@@ -440,7 +444,7 @@ func (o *oracleSQL) result(def query.Definition) string {
 		if def.Page.Size > 0 {
 			limit = def.Page.Size + 1
 		}
-		return o.forAll(o.array(object, rows+orderAndLimit(order, o.keyOrder(def.Entity), limit), alias))
+		return o.forAll(o.array(object, rows+o.orderAndLimit(order, o.keyOrder(def.Entity), limit), alias))
 	}
 	names, list := slices.Clone(def.Group), slices.Clone(def.Group)
 	for _, name := range slices.Sorted(maps.Keys(def.Values)) {
@@ -452,7 +456,10 @@ func (o *oracleSQL) result(def query.Definition) string {
 		if o.engine == row.PostgreSQL && key[0] == "title" { // a key breaks ties by its bytes
 			key = []string{`title COLLATE "C"`}
 		}
-		from += " GROUP BY " + strings.Join(def.Group, ", ") + orderAndLimit(def.Order, key, def.Limit)
+		if o.engine == row.MySQL && key[0] == "title" {
+			key = []string{"title COLLATE BINARY"}
+		}
+		from += " GROUP BY " + strings.Join(def.Group, ", ") + o.orderAndLimit(def.Order, key, def.Limit)
 	}
 	return o.forAll(o.array(o.object(alias, "", names, nil), "SELECT "+strings.Join(list, ", ")+from, alias))
 }

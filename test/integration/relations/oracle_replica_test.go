@@ -128,6 +128,9 @@ func scalarsAsText(engine row.Engine, value any) any {
 		if engine == row.SQLite { // JSON does not tell the float 2.0 from the integer 2
 			return strings.TrimSuffix(value, ".0")
 		}
+		if engine == row.MySQL && strings.Contains(value, ".") { // Its oracle has no decimals.
+			return strings.TrimSuffix(strings.TrimRight(value, "0"), ".")
+		}
 	}
 	return value
 }

@@ -68,7 +68,11 @@ var (
 	longBody = strings.Repeat("x", 2100)
 )
 
-const firstBulkID = 1000
+const (
+	firstBulkID = 1000
+	// maxRecursion is the most rows that MySQL takes from a recursive query.
+	maxRecursion = 1000
+)
 
 func referencesOf(table string) []reference {
 	return slices.DeleteFunc(slices.Clone(references), func(ref reference) bool { return ref.table != table })
@@ -177,15 +181,18 @@ func (w *workspace) chooseRules() {
 
 // createTable adds a table to the setup, and returns the statements that follow its rows.
 func (w *workspace) createTable(table string, constrained int) (afterwards []string) {
-	collation := "NOCASE"
-	if w.engine == row.PostgreSQL {
+	collation, amountAndBody := "NOCASE", "amount numeric, body text"
+	switch w.engine {
+	case row.PostgreSQL:
 		collation = `"und-x-icu"` // only the database knows this order
+	case row.MySQL:
+		collation, amountAndBody = "utf8mb4_unicode_ci", "amount decimal(10,3), body mediumtext"
 	}
 	keyType := w.idType(table)
 	if w.hasExactKeys {
 		keyType = strings.TrimSuffix(keyType, " COLLATE RTRIM")
 	}
-	parts := []string{"id " + keyType + " NOT NULL, v integer NOT NULL, title text COLLATE " + collation + ", points integer, big bigint, amount numeric, body text"}
+	parts := []string{"id " + keyType + " NOT NULL, v integer NOT NULL, title text COLLATE " + collation + ", points integer, big bigint, " + amountAndBody}
 	key := "id"
 	refs := referencesOf(table)
 	junction := slices.Contains(junctionTables, table)
@@ -205,6 +212,9 @@ func (w *workspace) createTable(table string, constrained int) (afterwards []str
 			actions = append(actions, "ON DELETE SET NULL")
 		}
 		target := " REFERENCES " + ref.target + " " + pick(w.Rand, actions...) + pick(w.Rand, "", " DEFERRABLE INITIALLY DEFERRED")
+		if w.engine == row.MySQL {
+			target = strings.TrimSuffix(target, " DEFERRABLE INITIALLY DEFERRED")
+		}
 		switch {
 		case w.IntN(100) >= constrained:
 		case w.engine == row.PostgreSQL && w.IntN(6) == 0:
@@ -270,7 +280,9 @@ func (w *workspace) addBulk() {
 	default:
 		return
 	}
-	w.setup = append(w.setup, w.insertBulk(firstBulkID, firstBulkID+rows))
+	for from := firstBulkID; from <= firstBulkID+rows; from += maxRecursion {
+		w.setup = append(w.setup, w.insertBulk(from, min(from+maxRecursion-1, firstBulkID+rows)))
+	}
 	if w.large == "issue" && w.IntN(2) == 0 {
 		w.setup = append(w.setup, fmt.Sprint("INSERT INTO issue_label (id, v, issue_id, label_id) SELECT id, v, id, 1 FROM issue WHERE id >= ", firstBulkID))
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -23,7 +24,11 @@ import (
 // TIDEWIRE_TEST_CONVERGENCE is the minutes of a longer run. Each schema is named by its seed, with
 // which TIDEWIRE_TEST_SEED makes it the first.
 func TestEachFrameIsAStateThatItsActorMaySee(t *testing.T) {
-	runTrials(t, []string{"sqlite", "postgres", "translated", "evaluated"}, func(tr *trial, seed uint64, rounds int) {
+	variants := []string{"sqlite", "postgres", "translated", "evaluated"}
+	if app.OnMySQL() {
+		variants = []string{"mysql"}
+	}
+	runTrials(t, variants, func(tr *trial, seed uint64, rounds int) {
 		var queries func() []query.Definition
 		tr.workspace, queries = generateWorkspace(seed, tr.db.Engine())
 		tr.prepare(queries)
@@ -42,6 +47,7 @@ func runTrials(t *testing.T, names []string, run func(tr *trial, seed uint64, ro
 	}{
 		"sqlite":     {openSQLiteForSeed, handWritten},
 		"postgres":   {openTemporaryPostgres, handWritten},
+		"mysql":      {openMySQLForSeed, handWritten},
 		"translated": {openTemporaryPostgres, translated},
 		"evaluated":  {openTemporaryPostgres, evaluated},
 
@@ -95,6 +101,7 @@ type trial struct {
 	policies      string // the SQL that has created them, if any
 	counts        *trialCounts
 	db, rehearsal *database
+	reference     *database // nil unless the oracle runs there: see [trial.copyToReference]
 	e, fresh      *engine
 	feed          *lagging
 	failing       *failingShared          // nil unless shared results fail
@@ -269,7 +276,10 @@ func (tr *trial) run(rounds int) {
 
 // recordState appends the results of all queries to the states.
 func (tr *trial) recordState(db *database) {
-	text := &row.Table{Engine: tr.engine, Columns: []row.Column{{Name: "json", Type: row.Type{Kind: row.Text, Engine: tr.engine}}}}
+	if tr.engine == row.MySQL {
+		db = tr.copyToReference(db)
+	}
+	text := &row.Table{Engine: db.Engine(), Columns: []row.Column{{Name: "json", Type: row.Type{Kind: row.Text, Engine: db.Engine()}}}}
 	state := make([][]string, len(tr.statements))
 	for i, sql := range tr.statements {
 		for _, r := range db.rows(text, query.Statement{SQL: sql}) {

@@ -18,6 +18,48 @@ type world struct {
 	catalog query.Catalog
 	plain   map[string]string // the entities' rules in plain SQL, on the alias "self"
 	aliases int
+
+	// reference runs the oracle's SQL. It is the database itself, unless that compares loosely.
+	reference *database
+	// loose means that the values are texts which the database takes for equal: see [world.spell].
+	loose bool
+}
+
+// looseSpellings has texts that differ from others only in padding, case or accent.
+var looseSpellings = strings.NewReplacer("'2'", "'1 '", "'3'", "'a'", "'4'", "'A'", "'5'", "'á'")
+
+// spell replaces some values in SQL, if the world is loose.
+func (w *world) spell(sql string) string {
+	if !w.loose {
+		return sql
+	}
+	return looseSpellings.Replace(sql)
+}
+
+// updateReference copies the present rows to the reference, if that is another database.
+func (w *world) updateReference(db *database) {
+	if w.reference == db {
+		return
+	}
+	var statements []string
+	for _, name := range w.names {
+		statements = append(statements, "DELETE FROM "+name)
+		statements = append(statements, db.insertsOf(w.tables[name])...)
+	}
+	w.reference.exec(strings.Join(statements, "; "))
+}
+
+// orderBy completes an order with the columns that break its ties. On MySQL they follow its
+// direction.
+func (w *world) orderBy(order string, ties ...string) string {
+	direction := ""
+	if strings.HasSuffix(order, " DESC") && w.tables[w.names[0]].Engine == row.MySQL {
+		direction = " DESC"
+	}
+	for _, column := range ties {
+		order += ", " + column + direction
+	}
+	return " ORDER BY " + order
 }
 
 const distinct = 6 // values
@@ -25,15 +67,29 @@ const distinct = 6 // values
 func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
 func newWorld(db *database, r *rand.Rand, prefix string) *world {
-	w := &world{Rand: r, tables: map[string]*row.Table{}, plain: map[string]string{}}
+	w := &world{Rand: r, tables: map[string]*row.Table{}, plain: map[string]string{}, reference: db}
 	typ := pick(r, "integer", "bigint", "text")
+	if db.Engine() == row.MySQL { // SQLite compares bytes, and sorts NULL as MySQL does.
+		w.reference = openSQLite(db.t)
+		w.loose = prefix == "w0" || typ == "text"
+	}
+	if w.loose {
+		typ = "text"
+	}
 	for i := range 4 {
 		name := fmt.Sprint(prefix, "t", i)
 		key := "id"
 		if i == 3 {
 			key = pick(r, "id", "id, u")
 		}
-		db.exec(fmt.Sprintf("CREATE TABLE %s (id %s NOT NULL, u %[2]s NOT NULL, a %[2]s, b %[2]s, n integer, PRIMARY KEY (%s))", name, typ, key))
+		create := fmt.Sprintf("CREATE TABLE %s (id %s NOT NULL, u %[2]s NOT NULL, a %[2]s, b %[2]s, n integer, PRIMARY KEY (%s))", name, typ, key)
+		db.exec(create)
+		if w.reference != db {
+			w.reference.exec(create)
+		}
+		if db.Engine() == row.MySQL && r.IntN(2) == 0 { // An index finds the other spellings too.
+			db.exec("CREATE INDEX ON " + name + " (a)")
+		}
 		if db.Engine() == row.PostgreSQL && r.IntN(2) == 0 {
 			db.exec("ALTER TABLE " + name + " REPLICA IDENTITY FULL")
 		}
@@ -41,9 +97,10 @@ func newWorld(db *database, r *rand.Rand, prefix string) *world {
 		for range 10 {
 			rows = append(rows, insert(r, name))
 		}
-		db.exec(strings.Join(rows, ";"))
+		db.exec(w.spell(strings.Join(rows, ";")))
 		w.names, w.tables[name] = append(w.names, name), db.table(name)
 	}
+	w.updateReference(db)
 	w.catalog = query.Catalog{
 		Table:    func(n row.Name) (*row.Table, error) { return w.tables[n.Table], nil },
 		Entities: map[string]query.Visibility{},
@@ -81,7 +138,7 @@ func (w *world) condition(scope []string, depth, entities int) string {
 		if len(scope) > 1 {
 			tests = append(tests, col+pick(w.Rand, " = ", " = ", " <> ")+w.column(pick(w.Rand, scope[:len(scope)-1]...)))
 		}
-		return pick(w.Rand, tests...)
+		return w.spell(pick(w.Rand, tests...))
 	}
 	switch n := w.IntN(16); {
 	case n < 4:
@@ -160,7 +217,7 @@ const pinnedInput = `{"a":"1"}`
 
 // oracle returns a definition as plain SQL.
 func (w *world) oracle(def query.Definition, actor int) query.Statement {
-	sql := "SELECT * FROM " + def.From + " WHERE " + w.expand(def.Where) + " ORDER BY n DESC, id, u"
+	sql := "SELECT * FROM " + def.From + " WHERE " + w.expand(def.Where) + w.orderBy("n DESC", "id", "u")
 	if def.Limit > 0 {
 		sql += fmt.Sprint(" LIMIT ", def.Limit)
 	}

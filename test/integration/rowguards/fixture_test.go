@@ -164,7 +164,7 @@ var backends = verifier(func(token string) (auth.Identity, error) {
 
 // declareProjects declares project.{id} with presence, log.{id} with a history, and objects.
 func declareProjects(t testing.TB, n *tidewire.Node, visible string) {
-	row := &tidewire.RowGuard{Entity: "project", Write: isEditor}
+	row := &tidewire.RowGuard{Entity: "project", Write: isEditor, NeverReused: app.OnMySQL()} // MySQL requires it.
 	check(t,
 		n.Entity(tidewire.Entity{Name: "project", From: "projects", Visible: visible}),
 		n.Channel("project.{id}", tidewire.ChannelOptions{Guard: tidewire.Authenticated, Row: row, Presence: true}),

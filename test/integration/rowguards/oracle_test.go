@@ -23,10 +23,10 @@ import (
 // the messages arrive before it adds anybody, and before it removes those who are to get them. A
 // removal is always followed by a message at once, which is the race that the barrier decides.
 
-const (
-	oracleUsers    = 6
-	oracleProjects = 2
-)
+const oracleProjects = 2
+
+// oracleUsers has names that MySQL's usual collations take for equal.
+var oracleUsers = []string{"u0", "U0", "ü0", "u1", "U1", "u2"}
 
 // follower is a user on one node, who subscribes to one channel whenever that is possible.
 type follower struct {
@@ -71,18 +71,19 @@ func (f *follower) settled(member bool) bool {
 }
 
 func randomChange(r *rand.Rand) (sql string, adds bool) {
-	user, project, team := r.IntN(oracleUsers), 1+r.IntN(oracleProjects), 1+r.IntN(2)
+	user, project, team := oracleUsers[r.IntN(len(oracleUsers))], 1+r.IntN(oracleProjects), 1+r.IntN(2)
 	restore := fmt.Sprintf(`INSERT INTO projects (id) VALUES (%d) ON CONFLICT DO NOTHING; `, project)
 	switch r.IntN(12) {
 	case 0, 1, 2, 3:
-		return restore + fmt.Sprintf(`INSERT INTO members VALUES (%d, 'u%d', 'viewer') ON CONFLICT DO NOTHING`, project, user), true
+		return restore + fmt.Sprintf(`INSERT INTO members VALUES (%d, '%s', 'viewer') ON CONFLICT DO NOTHING`, project, user), true
 	case 4, 5:
 		return restore + fmt.Sprintf(`INSERT INTO teams VALUES (%d, %d) ON CONFLICT DO NOTHING;
-			INSERT INTO teammates VALUES (%[1]d, 'u%[3]d') ON CONFLICT DO NOTHING`, team, project, user), true
+			INSERT INTO teammates VALUES (%[1]d, '%[3]s') ON CONFLICT DO NOTHING`, team, project, user), true
 	case 6, 7:
-		return fmt.Sprintf(`DELETE FROM members WHERE user_id = (SELECT min(user_id) FROM members WHERE user_id >= 'u%d')`, user), false
+		const next = `(SELECT min(user_id) AS id FROM members WHERE user_id >= '%s') AS next_member`
+		return fmt.Sprintf(`DELETE FROM members WHERE user_id = (SELECT id FROM `+next+`)`, user), false
 	case 8:
-		return fmt.Sprintf(`DELETE FROM teammates WHERE user_id <= 'u%d'`, user), false
+		return fmt.Sprintf(`DELETE FROM teammates WHERE user_id <= '%s'`, user), false
 	case 9:
 		return fmt.Sprintf(`UPDATE teams SET project_id = NULL WHERE id = %d`, team), false
 	case 10:
@@ -130,10 +131,10 @@ func TestExactlyTheMembersGetEachMessageWhileFeedsComeAndGo(t *testing.T) {
 func runOracle(t *testing.T, db *app.Database, nodes []*node, steps int) {
 	r := testenv.Rand(t)
 	var followers []*follower
-	for user := range oracleUsers {
+	for _, user := range oracleUsers {
 		for project := 1; project <= oracleProjects; project++ {
 			for _, kind := range []string{"project", "log"} {
-				f := &follower{user: fmt.Sprint("u", user), channel: fmt.Sprint(kind, ".", project), project: project}
+				f := &follower{user: user, channel: fmt.Sprint(kind, ".", project), project: project}
 				followers = append(followers, f)
 				go f.run(nodes[r.IntN(len(nodes))].connect(f.user))
 			}
@@ -160,7 +161,7 @@ func runOracle(t *testing.T, db *app.Database, nodes []*node, steps int) {
 			publish()
 		}
 		members = db.Column(`SELECT project_id || ' ' || user_id FROM members
-			UNION SELECT t.project_id || ' ' || m.user_id FROM teams t JOIN teammates m ON m.team_id = t.id WHERE t.project_id IS NOT NULL`)
+			UNION ALL SELECT t.project_id || ' ' || m.user_id FROM teams t JOIN teammates m ON m.team_id = t.id WHERE t.project_id IS NOT NULL`)
 		removals += max(0, before-len(members))
 		if adds {
 			settle()
