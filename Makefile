@@ -1,10 +1,11 @@
 # make test   tests the ordinary cases of every feature on SQLite and PostgreSQL, and the client
 # make check  for every day: format, vet, types, and the fast tests of what has changed
-# make ci     the stages of continuous integration: lint, test, race, neighbours, browser and faults
+# make ci     the stages of continuous integration: lint, test, race, neighbours, mysql, browser and faults
 # make long   rare cases, full sizes, the whole race suite, other versions and the starters (LONG_PIECES)
 # make soak   the long tests with random seeds, and the convergence runs (SOAK_PIECES); takes hours
 # make fuzz   runs every fuzz target for FUZZTIME
 # make matrix runs the storage tests on PostgreSQL 14 and 18 and on Valkey (needs micromamba)
+# make mysql  runs the tests of MySQL on version 8.4 (needs micromamba; part of make ci)
 # make compat checks the released API, flags, config keys, routes and stored data (part of make ci)
 # make demo   runs the demo
 # make tracker runs the issue tracker of examples/tracker
@@ -33,9 +34,12 @@ VITEST_REPORT = $(if $(RUN_DIR),-- --reporter=default --reporter=json --outputFi
 # The steps that scripts/gotest runs.
 GO_STEPS = go-test go-race go-neighbours go-faults go-long-race go-long-go go-long-integration go-long-faults
 
-.PHONY: ci lint test race neighbours browser faults check format compat docs web fresh build clean
+# The steps that scripts/test-mysql runs, each on the server of its name.
+MYSQL_STEPS = go-mysql-8.4 go-mysql-8.0 go-mysql-9.6 go-mariadb
+
+.PHONY: ci lint test race neighbours mysql browser faults check format compat docs web fresh build clean
 .PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps binary peers nats-server
-.PHONY: go-lint go-api go-cross go-matrix $(GO_STEPS)
+.PHONY: go-lint go-api go-cross go-matrix $(GO_STEPS) $(MYSQL_STEPS)
 .PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e
 .PHONY: demo tracker workspace bench speed compare fuzz long soak matrix vuln release release-test
 
@@ -62,6 +66,8 @@ race:
 	@scripts/stage $@ race-deps go-race
 neighbours:
 	@scripts/stage $@ race-deps server-deps orm-deps nats-server binary go-test go-neighbours
+mysql:
+	@scripts/stage $@ server-deps binary go-mysql-8.4
 browser:
 	@scripts/stage $@ server-deps browser-deps nats-server binary peers js-build js-package js-native e2e
 faults:
@@ -150,6 +156,9 @@ go-race go-neighbours go-long-race: export GORACE = atexit_sleep_ms=0
 $(GO_STEPS):
 	@$(GO) run ./scripts/gotest $(@:go-%=%) $(or $(RUN_DIR),$(error $@ is a step: run make $(@:go-%=%)))
 
+$(MYSQL_STEPS):
+	@GO="$(GO)" scripts/test-mysql $(@:go-%=%)
+
 js-lint js-test js-server js-package js-native e2e: export NO_COLOR = 1
 
 js-lint: $(ALL_MODULES) $(if $(RUN_DIR),,js-build)
@@ -191,7 +200,7 @@ fuzz:
 
 # Each piece can run alone, and one that fails stops no other.
 FULL_SIZE   = long-go long-integration long-faults long-js long-browser
-LONG_PIECES = docs long-cross long-race $(FULL_SIZE) matrix
+LONG_PIECES = docs long-cross long-race $(FULL_SIZE) matrix long-mysql
 SOAK_PIECES = $(FULL_SIZE:long-%=soak-%)
 .PHONY: $(LONG_PIECES) $(SOAK_PIECES) long-deps backend-deps centrifuge
 
@@ -214,6 +223,8 @@ long-js:
 	@scripts/stage $@ long-deps nats-server binary js-build js-test js-server
 long-browser:
 	@scripts/stage $@ long-deps nats-server binary peers centrifuge js-build js-native e2e
+long-mysql:
+	@scripts/stage $@ server-deps binary go-mariadb go-mysql-8.0 go-mysql-9.6
 long-cross:
 	@scripts/stage $@ go-cross
 matrix:

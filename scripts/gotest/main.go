@@ -12,6 +12,9 @@
 // The pieces long-go, long-integration and long-faults divide all packages among them. The piece
 // long-race runs the tests of all stages of CI with the race detector.
 //
+// The stages that are named after a MySQL or MariaDB server are for scripts/test-mysql, which has
+// started that server.
+//
 // Each stage writes the events of go test to FOLDER/go-STAGE.json, and its failed tests, with the
 // commands that repeat them, to FOLDER/go-STAGE.failed.
 package main
@@ -55,6 +58,8 @@ type job struct {
 	packages []string
 	// tests are names in the only package, where "" stands for all. Nil runs the default tests.
 	tests []string
+	// selection has flags that choose the tests in place of names.
+	selection []string
 }
 
 func run(stage, folder string) error {
@@ -98,6 +103,8 @@ func jobsOf(stage, folder string) ([]job, error) {
 		return deferredJobs(testenv.Neighbours, folder, packages)
 	case string(testenv.Faults):
 		return deferredJobs(testenv.Faults, folder, nil)
+	case "mysql-8.0", "mysql-8.4", "mysql-9.6", "mariadb":
+		return mysqlJobs("scripts/mysql-tests")
 	case "long-race":
 		// In these two packages, the server is a separate process.
 		return wholeJobs(raceFlags, "./...", "./test/faults", "./test/compat")
@@ -162,7 +169,7 @@ func (j job) run(found *results) error {
 		// Go's cache cannot know whether another program has changed.
 		args = append(args, "-count=1", "-run="+pattern(j.tests))
 	}
-	cmd := exec.Command("go", slices.Concat(args, j.flags, j.packages)...)
+	cmd := exec.Command("go", slices.Concat(args, j.selection, j.flags, j.packages)...)
 	if !testenv.Long() {
 		cmd.Env = append(os.Environ(), testenv.OnlyOrdinary+"=1")
 	}

@@ -41,8 +41,9 @@ func newDecoder(s *stream, cascades *pastKeeper) *decoder {
 
 // HandleEvent implements [replication.EventHandler]. An error ends the stream.
 func (dec *decoder) HandleEvent(event *replication.BinlogEvent) error {
+	// These have no place of their own: the server sends the format ahead of any starting point.
 	switch event.Header.EventType {
-	case replication.HEARTBEAT_EVENT, replication.HEARTBEAT_LOG_EVENT_V2:
+	case replication.HEARTBEAT_EVENT, replication.HEARTBEAT_LOG_EVENT_V2, replication.FORMAT_DESCRIPTION_EVENT:
 		return nil
 	}
 	dec.s.d.feed.lastEvent.Store(time.Now().UnixNano())

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/tidewire/tidewire/live/feed"
@@ -26,6 +27,8 @@ type past struct {
 	// window has the transactions that latest lacks, with the changes of tables.
 	window *window
 	tables *tableSet
+	// lockedAt is the time of the first lookup on MariaDB, which blocks ALTER TABLE from then on.
+	lockedAt time.Time
 
 	// latest has the changed rows by key. A deleted one is nil.
 	latest map[*row.Table]map[row.Value]row.Row
@@ -112,7 +115,7 @@ func (p *past) children(ctx context.Context, ref reference, parents []row.Row) (
 }
 
 func (p *past) selectChildren(ctx context.Context, ref reference, targets []row.Row) (children []row.Row, err error) {
-	// This frees the table for ALTER TABLE, and keeps the snapshot.
+	// On MySQL, this frees the table for ALTER TABLE, and keeps the snapshot.
 	defer func() {
 		_, released := p.conn.ExecContext(ctx, "ROLLBACK TO SAVEPOINT unlocked")
 		err = errors.Join(err, released)

@@ -6,12 +6,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 const (
 	// pastAge is the time after which a snapshot is replaced, so that InnoDB can purge old rows.
 	pastAge = time.Second
+	// minPastAge bounds the rate of snapshots that are requested early.
+	minPastAge = 50 * time.Millisecond
 	// pastTimeout bounds a statement of a past. The decoder waits for its lookups.
 	pastTimeout = 5 * time.Second
 )
@@ -33,13 +36,14 @@ func (k *pastKeeper) run() {
 	for {
 		select {
 		case <-tick.C:
-		case <-k.s.tablesChanged:
+		case <-k.s.renewal:
 		case <-k.s.life.Done():
 			return
 		}
 		if k.s.awaitTables(k.s.life) == nil {
 			k.renew()
 		}
+		backoff.Sleep(k.s.life, minPastAge)
 	}
 }
 
@@ -51,6 +55,11 @@ func (k *pastKeeper) renew() {
 	k.mu.Lock()
 	k.promoteLocked()
 	isWaiting := k.next != nil
+	// The decoder lags. Tables are then read again, so that a migration does not wait for it.
+	if isWaiting && k.current != nil && !k.current.lockedAt.IsZero() && time.Since(k.current.lockedAt) > pastAge {
+		k.release(k.current)
+		k.current = nil
+	}
 	k.mu.Unlock()
 	if isWaiting {
 		return
@@ -129,6 +138,10 @@ func (k *pastKeeper) children(open *transaction, ref reference, parents []row.Ro
 		return nil, errNoPast
 	}
 	k.current.overlay(committed, open)
+	if k.s.d.maria && k.current.lockedAt.IsZero() {
+		k.current.lockedAt = time.Now()
+		k.s.requestRenewal()
+	}
 	ctx, cancel := context.WithTimeout(k.s.life, pastTimeout)
 	defer cancel()
 	return k.current.children(ctx, ref, parents)

@@ -106,7 +106,7 @@ func expectServer(c *client.Conn, s *server, from logEnd) error {
 // wait returns the error that has ended the connection, or that of ctx.
 func (r *replica) wait(ctx context.Context) error {
 	_, err := r.events.GetEvent(ctx) // The reader gets the events, so only an error arrives here.
-	return err
+	return fmt.Errorf("reading the binary log: %w", err)
 }
 
 // close returns when the reader is no longer called.

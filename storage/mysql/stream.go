@@ -20,8 +20,8 @@ type stream struct {
 	// life ends with the stream. Its cause says why.
 	life context.Context
 	end  context.CancelCauseFunc
-	// tablesChanged wakes the keeper of the past.
-	tablesChanged chan struct{}
+	// renewal wakes the keeper of the past.
+	renewal chan struct{}
 
 	mu      sync.Mutex // guards below
 	changed signal
@@ -93,7 +93,7 @@ var (
 
 func (d *Database) newStream(ctx context.Context, number uint64, start logEnd, gtids string) *stream {
 	s := &stream{
-		d: d, number: number, start: start, tablesChanged: make(chan struct{}, 1),
+		d: d, number: number, start: start, renewal: make(chan struct{}, 1),
 		decoded: start.at, gtids: gtids, windows: map[*window]bool{}, queue: []queued{{}},
 	}
 	s.life, s.end = context.WithCancelCause(ctx)
@@ -193,11 +193,16 @@ func (s *stream) replaceTables(next *tableSet, statements int) bool {
 	if s.group == inside {
 		s.group = incomplete
 	}
+	s.requestRenewal()
+	return true
+}
+
+// requestRenewal makes the keeper of the past take its next snapshot early.
+func (s *stream) requestRenewal() {
 	select {
-	case s.tablesChanged <- struct{}{}:
+	case s.renewal <- struct{}{}:
 	default:
 	}
-	return true
 }
 
 // awaitTables waits until each later read includes the transactions that lack a followed table.

@@ -79,6 +79,10 @@ func textValue(t row.Type, text string) (row.Value, error) {
 			return row.Value{}, fmt.Errorf("%s exceeds a signed 64-bit integer", text)
 		}
 		return row.IntValue(n), err
+	case row.Numeric:
+		for len(text) > 1 && text[0] == '0' && text[1] != '.' { // ZEROFILL pads a result.
+			text = text[1:]
+		}
 	case row.Bytes:
 		return row.BytesValue([]byte(text)), nil
 	case row.JSON:
