@@ -21,6 +21,8 @@ type transaction struct {
 	// invalid has the tables whose changes are not known in full.
 	invalid []invalidation
 	lookups int // counts the reads of children
+	// latest has the changed rows for [transaction.reconcile]. A deleted one is nil.
+	latest map[record]row.Row
 }
 
 type invalidation struct {
@@ -53,7 +55,31 @@ func (tx *transaction) add(t *table, op feed.Op, old, now row.Row) {
 		return
 	}
 	tx.bytes += bytes
-	tx.changes = append(tx.changes, feed.Change{Op: op, Table: t.Table, Old: old, New: now})
+	change := feed.Change{Op: op, Table: t.Table, Old: old, New: now}
+	if tx.tables.logsCascades && len(t.parents) > 0 && !tx.reconcile(&change) {
+		return
+	}
+	tx.changes = append(tx.changes, change)
+}
+
+// reconcile fits a deletion to the changes before it, and reports whether to keep a change.
+//
+// The cascades of a deletion can lead back to its own row, and set a column to NULL or delete it. A
+// server that logs cascades logs that change, and then deletes the row as it had first read it.
+func (tx *transaction) reconcile(change *feed.Change) (isKept bool) {
+	r := recordOf(*change)
+	latest, hasChanged := tx.latest[r]
+	if change.Op == feed.Delete && hasChanged {
+		if latest == nil {
+			return false
+		}
+		change.Old = latest
+	}
+	if tx.latest == nil {
+		tx.latest = map[record]row.Row{}
+	}
+	tx.latest[r] = change.New
+	return true
 }
 
 func (tx *transaction) invalidate(t *table, reason string) {
