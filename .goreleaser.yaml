@@ -28,7 +28,7 @@ nfpms:
     description: |
       Realtime data server.
       Browsers and programs connect once and get channels with presence and
-      history, and lists that follow an SQLite or PostgreSQL database.
+      history, and lists that follow a PostgreSQL, MySQL or SQLite database.
     license: MIT
     section: net
     formats: [deb, rpm]

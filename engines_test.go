@@ -44,7 +44,7 @@ var engineSwitches = map[string]int{
 
 // otherEngineTests counts, by file, the comparisons with an engine and the keys that name one.
 var otherEngineTests = map[string]int{
-	"cmd/tidewire/internal/server/database.go": 2, // the table of adapters
+	"cmd/tidewire/internal/server/database.go": 3, // the table of adapters
 }
 
 // engineNames are the constants of [row.Engine].

@@ -27,7 +27,7 @@ func startMySQLStore(ctx context.Context) (*mysqlStore, error) {
 	}
 	s := &mysqlStore{addr: os.Getenv("TIDEWIRE_TEST_MYSQL"), name: fmt.Sprint("tracker_", os.Getpid())}
 	if s.addr == "" {
-		return nil, errors.New("set TIDEWIRE_TEST_MYSQL to the host and port of a server whose root has no password")
+		return nil, errors.New("-database mysql needs the server of scripts/test-mysql, as in: scripts/test-mysql mysql-8.4 go -C bench run . …")
 	}
 	var err error
 	s.pool, err = sql.Open("mysql", "root@tcp("+s.addr+")/?multiStatements=true&interpolateParams=true")

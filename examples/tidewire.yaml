@@ -112,7 +112,7 @@ documents: []
 #    # seed: app               # asks the backend for the first content
 #    # webhooks: [changed]     # needs two more columns, which tidewire doctor prints
 
-# The application's database, and live queries over it: sqlite:FILE or postgres://…
+# The application's database, and live queries over it: postgres://…, mysql://… or sqlite:FILE
 database: ""
 
 postgres:

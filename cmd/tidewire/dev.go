@@ -45,7 +45,7 @@ type devCmd struct {
 	Key    string `help:"Development key, at least 16 letters and digits. Generated at each start by default."`
 	NoOpen bool   `help:"Do not open the start page in the browser."`
 
-	Database string `help:"PostgreSQL URL or SQLite file whose tables the start page shows live." placeholder:"URL"`
+	Database string `help:"PostgreSQL or MySQL URL, or SQLite file, whose tables the start page shows live." placeholder:"URL"`
 	Types    string `help:"Keep TypeScript definitions in this file up to date." placeholder:"FILE"`
 	Local    bool   `help:"Generate --types for tidewire/local."`
 	ORM      bool   `name:"orm" help:"Generate --types with camelCase names and Dates."`

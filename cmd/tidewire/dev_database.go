@@ -63,7 +63,7 @@ func (f devFeed) String() (text string) {
 	return text
 }
 
-// database returns the state of the configured database. At startup it waits for PostgreSQL, except
+// database returns the state of the configured database. At startup it waits for a server, except
 // for one named by --database, where a typing mistake is more likely.
 func (d *dev) database(ctx context.Context, cfg config.Config) (*devDatabase, error) {
 	if db := d.databases[cfg.Database]; db != nil {
@@ -107,6 +107,8 @@ func (d *dev) open(ctx context.Context, cfg config.Config, how *devFeed) (feed.D
 	db, err := d.database(ctx, cfg)
 	switch {
 	case err != nil:
+	case dburl.IsMySQL(string(cfg.Database)):
+		how.note("Follows the binary log, which adds nothing to the database.")
 	case !sqldialect.Of(db.catalog.Engine()).Embedded:
 		err = db.choosePublication(ctx, &cfg, d.source.database != "", how)
 	case db.remove != nil:

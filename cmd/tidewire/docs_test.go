@@ -94,7 +94,7 @@ func examples(t *testing.T) (found []example) {
 func in(t *testing.T, languages string) (some []example) {
 	t.Helper()
 	for _, e := range examples(t) {
-		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.page != existingApp && e.language != "" && strings.Contains(languages, e.language) {
+		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.page != existingApp && e.page != mysqlPage && e.language != "" && strings.Contains(languages, e.language) {
 			some = append(some, e)
 		}
 	}

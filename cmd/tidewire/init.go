@@ -21,7 +21,7 @@ import (
 // initCmd is `tidewire init`. It changes neither the database nor an existing file.
 type initCmd struct {
 	Config        string            `short:"c" help:"Configuration file to create." default:"tidewire.yaml" placeholder:"FILE"`
-	Database      string            `help:"PostgreSQL URL or SQLite file (default: DATABASE_URL, also from .env)." placeholder:"URL"`
+	Database      string            `help:"PostgreSQL or MySQL URL, or SQLite file (default: DATABASE_URL, also from .env)." placeholder:"URL"`
 	Tables        []string          `help:"Only these tables. * matches any text." placeholder:"NAME"`
 	Role          string            `help:"PostgreSQL role of signed-in users, for row-level security." default:"authenticated"`
 	AnonymousRole string            `help:"PostgreSQL role of the other users, for row-level security." default:"anon"`

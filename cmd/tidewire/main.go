@@ -70,7 +70,7 @@ type cli struct {
 	Types   typesCmd   `cmd:"" help:"Generate TypeScript definitions for live queries and mutations."`
 	Bench   benchCmd   `cmd:"" help:"Load test a server."`
 
-	Uninstall uninstallCmd `cmd:"" help:"Remove what Tidewire has added to a SQLite or PostgreSQL database."`
+	Uninstall uninstallCmd `cmd:"" help:"Remove what Tidewire has added to a database."`
 
 	Token   tokenCmd   `cmd:"" help:"Sign a JWT for development."`
 	Version versionCmd `cmd:"" help:"Print the version, the commit and the protocol."`

@@ -28,11 +28,11 @@ func databaseURL(text string) (string, error) {
 	if info, err := os.Stat(text); err == nil && info.Mode().IsRegular() {
 		return "sqlite:" + text, nil
 	}
-	if dburl.SQLite(text) != nil {
+	if dburl.SQLite(text) != nil || dburl.IsMySQL(text) { // The adapter checks such a URL.
 		return text, nil
 	}
 	if !dburl.IsPostgres(text) {
-		return "", &usageError{errors.New("the database is neither a postgres:// URL nor an existing SQLite file")}
+		return "", &usageError{errors.New("the database is neither a postgres:// or mysql:// URL nor an existing SQLite file")}
 	}
 	// The driver's errors can show parts of a password that is not escaped.
 	_, err := pgconn.ParseConfig(dburl.Postgres(text))

@@ -44,6 +44,7 @@ type testServerCmd struct {
 type testRequest struct {
 	Op       string `json:"op"`
 	Postgres string `json:"postgres"`
+	MySQL    string `json:"mysql"`
 	AppURL   string `json:"appUrl"`
 	SQL      string `json:"sql"`
 	Params   []any  `json:"params"`
@@ -142,7 +143,10 @@ func (t *testServer) create(ctx context.Context, r testRequest) (string, error) 
 	if r.Postgres == "" && dburl.IsPostgres(configured) && configured != config.PlaceholderURL {
 		return "", fmt.Errorf("%s uses PostgreSQL; set the option postgres to the URL of a server on which tests may create databases", file)
 	}
-	db, err := newTestDatabase(ctx, r.Postgres)
+	if r.MySQL == "" && dburl.IsMySQL(configured) {
+		return "", fmt.Errorf("%s uses MySQL; set the option mysql to the URL of a server on which tests may create databases", file)
+	}
+	db, err := newTestDatabase(ctx, r)
 	if err != nil {
 		return "", err
 	}
@@ -159,11 +163,16 @@ func (t *testServer) create(ctx context.Context, r testRequest) (string, error) 
 	return db.URL(), err
 }
 
-func newTestDatabase(ctx context.Context, postgresURL string) (testdb.Database, error) {
-	if postgresURL == "" {
-		return testdb.NewSQLite()
+func newTestDatabase(ctx context.Context, r testRequest) (testdb.Database, error) {
+	switch {
+	case r.Postgres != "" && r.MySQL != "":
+		return nil, errors.New("the options postgres and mysql exclude each other")
+	case r.Postgres != "":
+		return testdb.NewPostgres(ctx, r.Postgres)
+	case r.MySQL != "":
+		return testdb.NewMySQL(ctx, r.MySQL)
 	}
-	return testdb.NewPostgres(ctx, postgresURL)
+	return testdb.NewSQLite()
 }
 
 // isolate replaces every setting by which a server would reach a deployment, or be reached by it.

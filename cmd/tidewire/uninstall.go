@@ -12,12 +12,13 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/storage/mysql"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
 type uninstallCmd struct {
-	File   string `arg:"" optional:"" help:"A SQLite file or a PostgreSQL URL (default: the configured database). Stop all servers first."`
+	File   string `arg:"" optional:"" help:"A SQLite file, or a PostgreSQL or MySQL URL (default: the configured database). Stop all servers first."`
 	Config string `short:"c" help:"Configuration file (default: tidewire.yaml, if present)." placeholder:"FILE"`
 	Logs   bool   `help:"PostgreSQL: also drop the cluster engine's schemas, with all channel history and object logs."`
 }
@@ -33,22 +34,28 @@ func (c *uninstallCmd) Run(ctx context.Context, p *program) (err error) {
 	at := cmp.Or(c.File, string(cfg.Database))
 	switch {
 	case at == "":
-		return &usageError{errors.New("no database: give a SQLite file, a PostgreSQL URL, or a configuration with -c")}
-	case strings.HasPrefix(at, "postgres://"), strings.HasPrefix(at, "postgresql://"):
+		return &usageError{errors.New("no database: give a SQLite file, a PostgreSQL or MySQL URL, or a configuration with -c")}
+	case strings.HasPrefix(at, "postgres://"), strings.HasPrefix(at, "postgresql://"), dburl.IsMySQL(at):
 		cfg.Database = config.Secret(at)
-		return c.fromPostgres(ctx, p, cfg)
+		return c.fromServer(ctx, p, cfg)
 	}
 	path, _ := dburl.File(at)
 	return uninstallSQLite(ctx, p, path)
 }
 
-func (c *uninstallCmd) fromPostgres(ctx context.Context, p *program, cfg config.Config) error {
+func (c *uninstallCmd) fromServer(ctx context.Context, p *program, cfg config.Config) error {
 	db, closeDB, err := server.InspectDatabase(ctx, cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
 	defer closeDB()
-	ran, left, err := db.(*postgres.Database).Uninstall(ctx, c.Logs)
+	var ran, left []string
+	switch db := db.(type) {
+	case *postgres.Database:
+		ran, left, err = db.Uninstall(ctx, c.Logs)
+	case *mysql.Database:
+		ran, err = db.Uninstall(ctx)
+	}
 	if err != nil {
 		return err
 	}

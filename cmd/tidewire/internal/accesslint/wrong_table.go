@@ -23,19 +23,24 @@ type Schema struct {
 // its join. As for includes, it is enough that foreign keys lead from both sides of an IN to a
 // common column, as from posts.user_id and profiles.id to users.id.
 func WrongTables(cfg config.Config, schema Schema) []finding.Finding {
-	w := &keyWalk{cfg: cfg, schema: schema, tables: map[row.Name]*row.Table{}}
-	for _, c := range cfg.Conditions() {
+	w := &keyWalk{cfg: cfg, schema: schema}
+	w.walkConditions()
+	return w.found
+}
+
+func (w *keyWalk) walkConditions() {
+	w.tables = map[row.Name]*row.Table{}
+	for _, c := range w.cfg.Conditions() {
 		w.place = c
 		w.calls = map[string]bool{}
 		var root keyScope
-		if t := schema.Table(c.Table); t != nil {
+		if t := w.schema.Table(c.Table); t != nil {
 			w.tables[t.Identity()] = t
 			root.tables = []aliased{{alias: t.Table, table: t}}
 		}
 		tree, _ := syntax.ParseCondition(c.SQL) // The compiler reports an error.
 		w.walk(tree, root)
 	}
-	return w.found
 }
 
 // tableColumn names a column. The zero value stands for any other operand.
@@ -87,6 +92,8 @@ type keyWalk struct {
 	place  config.Condition
 	calls  map[string]bool // the rules that it has entered from that place, with their arguments
 	found  []finding.Finding
+	// onDenial, if not nil, gets each column in which finding a value makes the condition false.
+	onDenial func(tableColumn)
 }
 
 func (w *keyWalk) walk(root any, in keyScope) {
@@ -101,6 +108,7 @@ func (w *keyWalk) walk(root any, in keyScope) {
 				return false
 			}
 		case syntax.Test:
+			w.noteDenial(n, in)
 			if called := calledRule(w.cfg.Rules, n); called >= 0 {
 				w.call(w.cfg.Rules[called], n.Left.Call.Args, in)
 			}
@@ -144,6 +152,9 @@ func (w *keyWalk) subquery(s *syntax.Selection, of syntax.Test, in keyScope) {
 		w.compare(left, entityNamed(w.cfg, s.From[0].Name.Text))
 	case of.Op == "in" && s.Result != nil:
 		w.compareSelected(left, in.resolve(*s.Result))
+		if in.negated && w.onDenial != nil {
+			w.onDenial(in.resolve(*s.Result))
+		}
 	case of.Op == "exists" && !in.negated: // A ban without a join lets nobody in.
 		w.requireJoin(s, in)
 	}

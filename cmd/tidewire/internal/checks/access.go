@@ -58,16 +58,20 @@ func (x *examination) wrongTables(ctx context.Context) {
 		}
 		return keys
 	}
+	x.found(accesslint.WrongTables(x.cfg, accesslint.Schema{Table: x.tableFinder(ctx), ForeignKeys: keysOf})...)
+	if failure != nil {
+		x.failDatabase(failure)
+	}
+}
+
+// tableFinder returns a [examination.tableNamed] that describes each table once.
+func (x *examination) tableFinder(ctx context.Context) func(name string) *row.Table {
 	tables := map[string]*row.Table{"": nil}
-	describe := func(name string) *row.Table {
+	return func(name string) *row.Table {
 		if _, known := tables[name]; !known {
 			tables[name] = x.tableNamed(ctx, name)
 		}
 		return tables[name]
-	}
-	x.found(accesslint.WrongTables(x.cfg, accesslint.Schema{Table: describe, ForeignKeys: keysOf})...)
-	if failure != nil {
-		x.failDatabase(failure)
 	}
 }
 
@@ -98,5 +102,6 @@ func OpensAccess(f finding.Finding) bool {
 // MayBeIntended reports whether a warning passes even `tidewire doctor --strict`.
 func MayBeIntended(f finding.Finding) bool {
 	return f.Code == accesslint.CodeProbe || f.Code == accesslint.CodeReturning || f.Code == accesslint.CodeInclude ||
-		f.Code == accesslint.CodeUniqueInput || f.Code == accesslint.CodeRace || f.Code == accesslint.CodeAssumedSecret
+		f.Code == accesslint.CodeUniqueInput || f.Code == accesslint.CodeRace || f.Code == accesslint.CodeAssumedSecret ||
+		f.Code == accesslint.CodeTextDenyList
 }

@@ -21,8 +21,9 @@ const (
 	file need = 1 << iota
 	// database is the catalog, a bounded number of rows, and the compiled declarations.
 	database
-	// onPostgres means that the database is PostgreSQL.
+	// onPostgres and onMySQL name the kinds of database to which a check is limited.
 	onPostgres
+	onMySQL
 	// node is a node with the declarations, which has planned their row security.
 	node
 	// probe is leave to call other services, open more connections, lock tables or read all their
@@ -57,6 +58,7 @@ var list = []check{
 	{run: (*examination).cluster, needs: probe},
 	{run: (*examination).openStatements, needs: database},
 	{run: (*examination).wrongTables, needs: database},
+	{run: (*examination).textDenyLists, needs: database},
 	{run: (*examination).queries, needs: database},
 	{run: (*examination).referenceCollations, needs: database},
 	{run: (*examination).rowGuardKeys, needs: database},
@@ -71,7 +73,7 @@ var list = []check{
 	{run: (*examination).ruleTimes, needs: database},
 	{run: (*examination).blockedMutations, needs: database | node},
 	{run: (*examination).mutationStatements, needs: database | probe},
-	{run: (*examination).eventTable, needs: database | onPostgres, watched: true},
+	{run: (*examination).eventTable, needs: database | onPostgres | onMySQL, watched: true},
 	{run: (*examination).responses, needs: database},
 	{run: (*examination).mutationRisks, needs: database},
 	{run: (*examination).rowSecurity, needs: database | onPostgres | node, watched: true},
@@ -84,6 +86,8 @@ var list = []check{
 	{run: (*examination).poolerSettings, needs: database | onPostgres},
 	{run: (*examination).replication, needs: database | onPostgres | probe},
 	{run: (*examination).writeGrants, needs: database | onPostgres},
+	{run: (*examination).mysqlSetup, needs: database | onMySQL | probe},
+	{run: (*examination).mysqlWriteGrants, needs: database | onMySQL | probe},
 }
 
 func (c check) needsAny(of need) bool { return c.needs&of != 0 }

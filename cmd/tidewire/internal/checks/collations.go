@@ -21,6 +21,7 @@ func (x *examination) referenceCollations(ctx context.Context) {
 		x.postgresReferenceCollations(ctx)
 	case row.SQLite:
 		x.sqliteReferenceCollations(ctx)
+	case row.MySQL: // Both columns of a foreign key must have the same collation.
 	default:
 		x.failDatabase(sqldialect.Unknown(x.db.Engine()))
 	}

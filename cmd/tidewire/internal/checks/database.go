@@ -90,6 +90,8 @@ func (x *examination) declare(ctx context.Context) error {
 func (x *examination) failDatabase(err error) {
 	message := strings.Join(strings.Fields(err.Error()), " ")
 	switch {
+	case errors.Is(err, server.ErrMySQLUnreachable):
+		x.fail(server.ErrMySQLUnreachable.Error(), "database", message, fixAway(err, "database"))
 	case errors.Is(err, server.ErrUnreachable):
 		x.fail(string(postgres.CodeUnreachable), "database", message, fixAway(err, "database"))
 	case wire.AsError(err).Code == wire.CodeConfigInvalid:

@@ -39,7 +39,8 @@ func (d *display) follow(ctx context.Context, pass func() []finding.Finding) {
 }
 
 func isInterruption(f finding.Finding) bool {
-	return f.Severity == finding.Unknown || f.Code == codeDatabaseError || f.Code == string(postgres.CodeUnreachable)
+	codes := []string{codeDatabaseError, string(postgres.CodeUnreachable), server.ErrMySQLUnreachable.Error()}
+	return f.Severity == finding.Unknown || slices.Contains(codes, f.Code)
 }
 
 // replace shows the findings, except hints, and announces the new ones. All become warnings: a

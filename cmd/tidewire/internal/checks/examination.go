@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/storage/mysql"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 
@@ -51,6 +52,7 @@ type examination struct {
 	db       feed.Database      // database
 	declared server.Declared    // database
 	postgres *postgres.Database // onPostgres
+	mysql *mysql.Database // onMySQL
 	node     *tidewire.Node     // node
 	probing  Probing            // probe
 
@@ -67,8 +69,9 @@ type examination struct {
 // run makes the selected checks, if they apply to the kind of database.
 func (x *examination) run(ctx context.Context, selected func(check) bool) {
 	x.postgres, _ = x.db.(*postgres.Database)
+	x.mysql, _ = x.db.(*mysql.Database)
 	for _, c := range list {
-		applies := x.postgres != nil || !c.needsAny(onPostgres)
+		applies := !c.needsAny(onPostgres|onMySQL) || x.postgres != nil && c.needsAny(onPostgres) || x.mysql != nil && c.needsAny(onMySQL)
 		if applies && selected(c) {
 			x.attempt("configuration", func() { c.run(x, ctx) })
 		}

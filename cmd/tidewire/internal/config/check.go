@@ -109,6 +109,9 @@ func (c *Config) check() error {
 	if c.Timing.ObjectEvent > object.MaxEventTimeout {
 		return Errorf("timing.object_event is %v, want at most %v", c.Timing.ObjectEvent, object.MaxEventTimeout)
 	}
+	if err := c.checkMySQL(); err != nil {
+		return err
+	}
 	if err := errors.Join(c.checkTogether(), c.checkQueries(), c.checkMutations(), c.checkRowGuards(), c.checkDurableStreams(), c.checkDocuments(), c.checkCluster(), c.checkConnections()); err != nil {
 		return err
 	}
@@ -172,7 +175,7 @@ func (c *Config) checkQueries() error {
 		}
 	}
 	if _, _, known := dburl.Parse(string(c.Database)); c.Database != "" && !known {
-		return Errorf("database: want sqlite:FILE or postgres://…")
+		return Errorf("database: want postgres://…, mysql://… or sqlite:FILE")
 	}
 	entities := map[string]bool{}
 	for i, e := range c.Entities {

@@ -113,8 +113,8 @@ var defaultPort = regexp.MustCompile(`(?i)^(?:(https://.+):443|(http://.+):80)/?
 func (c *Config) resolveDatabase(getenv func(string) string) error {
 	if c.Database == "" && (len(c.Entities)+len(c.Queries) > 0 || c.WritesDatabase()) {
 		url := getenv("DATABASE_URL")
-		if url != "" && !dburl.IsPostgres(url) && dburl.SQLite(url) == nil {
-			return Errorf("DATABASE_URL is not a direct PostgreSQL or SQLite URL: set database to postgres://… or sqlite:FILE")
+		if url != "" && !dburl.IsPostgres(url) && !dburl.IsMySQL(url) && dburl.SQLite(url) == nil {
+			return Errorf("DATABASE_URL is not a direct PostgreSQL, MySQL or SQLite URL: set database to postgres://…, mysql://… or sqlite:FILE")
 		}
 		c.Database = Secret(url)
 	}

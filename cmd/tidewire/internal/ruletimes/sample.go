@@ -22,7 +22,7 @@ func sample(ctx context.Context, db feed.Database, table row.Name, column string
 		return nil, err
 	}
 	switch t.Engine {
-	case row.PostgreSQL:
+	case row.PostgreSQL, row.MySQL:
 	case row.SQLite:
 		if values, err := readEnds(ctx, db, table, column, []string{"_rowid_"}); err == nil {
 			return values, nil

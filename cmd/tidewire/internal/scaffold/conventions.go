@@ -33,6 +33,16 @@ var (
 	frameworks     = map[string]string{"_prisma_migrations": "Prisma", "__drizzle_migrations": "Drizzle", "ar_internal_metadata": "Rails", "django_migrations": "Django"}
 )
 
+// laravelTables have names that other applications use for their own data.
+var laravelTables = []string{"migrations", "cache", "cache_locks", "jobs", "job_batches", "failed_jobs"}
+
+// usesLaravel recognizes Laravel by the columns of its table of migrations.
+func usesLaravel(db *survey.Database) bool {
+	return slices.ContainsFunc(db.Tables, func(t *survey.Table) bool {
+		return t.Table == "migrations" && t.Def != nil && t.Def.Column("migration") >= 0 && t.Def.Column("batch") >= 0
+	})
+}
+
 func looksSecret(t *survey.Table, c row.Column) bool {
 	name := snake(c.Name)
 	if c.Type.Kind == row.Bool || strings.HasSuffix(name, "_at") || c.Type.Kind == row.Int && (strings.HasSuffix(name, "_id") || strings.HasSuffix(name, "_count")) {

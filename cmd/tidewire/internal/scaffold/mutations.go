@@ -122,6 +122,15 @@ func (p *Plan) mayGrantAccess(e *Entity, column string) bool {
 		isID && tenantTable.MatchString(stem) || isKind || polymorphic(e.Table, column)
 }
 
+// generatesKey reports whether an insert can leave a column of the key to the database. Without
+// RETURNING, only the value of a counter can be read back.
+func (p *Plan) generatesKey(c row.Column) bool {
+	if sqldialect.Of(p.db.Engine).NoReturning {
+		return c.Default == "auto_increment"
+	}
+	return c.Default != ""
+}
+
 // assignments decides where each column's value comes from, and notes the writable columns. missing
 // are the required columns that an insert cannot set.
 func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, update mapping, missing []string) {
@@ -154,7 +163,7 @@ func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, 
 			if !key && editorName.MatchString(name) {
 				update.set(c.Name, "$actor.id")
 			}
-		case key && c.Default != "":
+		case key && p.generatesKey(c):
 		case key && mayInsert && takesUUID(t, c):
 			insert.set(c.Name, "$new.uuid")
 		case now != "" && (createdName.MatchString(name) || updatedName.MatchString(name)):

@@ -146,6 +146,9 @@ func (p *Plan) selectTables(o Options) map[row.Name]string {
 	p.entityNames = namespace{}
 	entities := map[row.Name]string{}
 	supabase := p.db.Roles&survey.Anonymous != 0 && p.db.Find(row.Name{Schema: "auth", Table: "users"}) != nil
+	if usesLaravel(p.db) {
+		p.Framework = "Laravel"
+	}
 	for _, t := range p.db.Tables {
 		p.Framework = cmp.Or(frameworks[t.Table], p.Framework)
 		from := t.String()
@@ -179,8 +182,9 @@ func (p *Plan) skipReason(t *survey.Table, o Options) string {
 	named := slices.Contains(o.Tables, t.Table) || slices.Contains(o.Tables, t.String())
 	// A policy for clients says more about a table than its name does.
 	forClients := !o.Preview && hasClientPolicy(t)
+	ofLaravel := p.Framework == "Laravel" && slices.Contains(laravelTables, t.Table) && !named
 	switch {
-	case frameworkTable.MatchString(t.Table) && !forClients:
+	case (frameworkTable.MatchString(t.Table) || ofLaravel) && !forClients:
 		return "it belongs to a framework or a migration tool"
 	case t.Problem != "":
 		return t.Problem

@@ -120,7 +120,7 @@ func (e *Entity) hasPolicies() bool { return e.policies != nil }
 func (p *Plan) writePostgres(w *writer) {
 	switch p.db.Engine {
 	case row.PostgreSQL:
-	case row.SQLite:
+	case row.SQLite, row.MySQL:
 		return
 	default:
 		panic(sqldialect.Unknown(p.db.Engine))

@@ -1,7 +1,7 @@
 // Package testdb creates the disposable databases on which an application's tests run.
 //
 // A database is always new and empty: a file in a temporary folder, or a database with a random
-// name on a PostgreSQL server. Nothing that existed before is changed.
+// name on a PostgreSQL or MySQL server. Nothing that existed before is changed.
 package testdb
 
 import "context"

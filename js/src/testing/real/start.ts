@@ -42,12 +42,12 @@ async function runSetup(server: ServerProcess, step: SetupStep, databaseUrl: str
  * as in `tidewire serve`, but authentication is skipped: a test names its actors.
  */
 export async function startTestServer(options: TestServerOptions = {}): Promise<RunningTestServer & DisposesLater> {
-  const { postgres, appUrl, setup = [] } = options
+  const { postgres, mysql, appUrl, setup = [] } = options
   const server = new ServerProcess(options)
   let databaseUrl: string
   let facts: Facts
   try {
-    databaseUrl = await server._request({ op: 'create', postgres, appUrl })
+    databaseUrl = await server._request({ op: 'create', postgres, mysql, appUrl })
     for (const step of [setup].flat()) await runSetup(server, step, databaseUrl)
     facts = await server._request({ op: 'start' })
   } catch (error) {

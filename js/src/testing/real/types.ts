@@ -17,6 +17,8 @@ export interface TestServerOptions {
    * temporary SQLite file. The configured database is never opened.
    */
   readonly postgres?: string | undefined
+  /** Like `postgres`, for a MySQL or MariaDB server with a binary log. */
+  readonly mysql?: string | undefined
   /** Replaces `app.url`. Default: every request to the backend fails. */
   readonly appUrl?: string | undefined
   /** Variables for the configuration, beside those of this process. */
@@ -35,7 +37,7 @@ export interface RunningTestServer {
   /** Its address and an admin key, as `createBackend` takes them. */
   readonly url: string
   readonly key: string
-  /** The URL of its database: `postgres://…` or `sqlite:PATH`. */
+  /** The URL of its database: `postgres://…`, `mysql://…` or `sqlite:PATH`. */
   readonly databaseUrl: string
   /** Creates a real client for an actor. Hooks use the newest one. It closes with the server. */
   as(actor: TestActor, options?: Omit<ClientOptions, 'url' | 'token' | 'cookies' | 'tabs'>): ActorClient

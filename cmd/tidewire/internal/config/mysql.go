@@ -1,0 +1,46 @@
+package config
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/dburl"
+)
+
+// checkMySQL refuses the settings that only PostgreSQL can honor, if the database is MySQL. Of the
+// keys under postgres, read_connections, write_connections and transaction_bytes apply to both.
+func (c *Config) checkMySQL() error {
+	if !dburl.IsMySQL(string(c.Database)) {
+		return nil
+	}
+	if c.Cluster.Engine == clusterDatabase {
+		return Errorf("cluster.engine: database needs PostgreSQL; with MySQL, use redis://… or nats://…")
+	}
+	const problem = "%s[%d] %q: row_security needs PostgreSQL; with MySQL, write the rules in visible and write"
+	if i := slices.IndexFunc(c.Entities, func(e Entity) bool { return e.RowSecurity || e.ImportedPolicies != "" }); i >= 0 {
+		return Errorf(problem, "entities", i, c.Entities[i].Name)
+	}
+	if i := slices.IndexFunc(c.Queries, func(q Query) bool { return q.RowSecurity }); i >= 0 {
+		return Errorf(problem, "queries", i, c.Queries[i].Name)
+	}
+	if i := slices.IndexFunc(c.Mutations, func(m Mutation) bool { return m.RowSecurity }); i >= 0 {
+		return Errorf(problem, "mutations", i, c.Mutations[i].Name)
+	}
+	p, roles := c.Postgres, c.Postgres.RowSecurity
+	for _, key := range []struct {
+		name  string
+		isSet bool
+	}{
+		{"replication_url", p.ReplicationURL != ""},
+		{"connections", p.Connections != Defaults().Postgres.Connections && !dburl.IsPostgres(c.ClusterURL())},
+		{"slot", p.Slot != ""},
+		{"publication", p.Publication != Defaults().Postgres.Publication},
+		{"timestamps", strings.EqualFold(p.Timestamps, "local")}, // MySQL's times are always read as UTC.
+		{"row_security", roles.Role+roles.AnonymousRole != "" || len(roles.Settings)+len(roles.AllowedRoles) > 0 || roles.IgnoreRoleClaim},
+	} {
+		if key.isSet {
+			return Errorf("postgres.%s needs PostgreSQL, and the database is MySQL: remove it", key.name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,42 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/storage/mysql"
+)
+
+// ErrMySQLUnreachable is [ErrUnreachable] with a code that names MySQL.
+var ErrMySQLUnreachable error = mysqlUnreachable{}
+
+type mysqlUnreachable struct{}
+
+func (mysqlUnreachable) Error() string { return string(mysql.CodeUnreachable) }
+func (mysqlUnreachable) Unwrap() error { return ErrUnreachable }
+
+func openMySQL(ctx context.Context, url string, cfg config.Config, inspect bool, log *slog.Logger) (feed.Database, func(), error) {
+	o := cfg.Postgres
+	db, err := mysql.Open(ctx, mysql.Options{
+		URL: url, Reads: o.ReadConnections, Writes: o.WriteConnections, MaxTransaction: o.TransactionBytes, Inspect: inspect, Logger: log,
+	})
+	switch {
+	case errors.Is(err, mysql.ErrConfig):
+		return nil, nil, config.Errorf("database: %v", err)
+	case err != nil:
+		return nil, nil, fmt.Errorf("%w: database: %w", ErrMySQLUnreachable, err)
+	}
+	if !inspect && cfg.WritesDatabase() {
+		for _, f := range db.CheckWrites(ctx) {
+			if f.Fatal {
+				db.Close()
+				return nil, nil, config.Errorf("database: %v", f)
+			}
+		}
+	}
+	return db, db.Close, nil
+}
