@@ -86,8 +86,8 @@ func withExamples(config string) {
 
 // mysqlSchemas are the files of testdata/mysql. In each, user 1 shares no team with user 2.
 var mysqlSchemas = map[string]struct {
-	report, types []string
-	rename, leave string
+	report, types      []string
+	rename, leave      string
 	newTask, taskOfBob string
 }{
 	"laravel": {

@@ -37,7 +37,7 @@ const (
 	CodeInclude       = "INCLUDE_AMBIGUOUS"
 	CodeRace          = "RULE_WITHOUT_STRICT"
 	CodeUniqueInput   = "UNIQUE_INPUT_NOT_HIDDEN"
-	CodeTextDenyList = "DENY_LIST_OVER_TEXT"
+	CodeTextDenyList  = "DENY_LIST_OVER_TEXT"
 	CodeAssumedSecret = "INPUT_ASSUMED_SECRET"
 )
 

@@ -52,7 +52,7 @@ type examination struct {
 	db       feed.Database      // database
 	declared server.Declared    // database
 	postgres *postgres.Database // onPostgres
-	mysql *mysql.Database // onMySQL
+	mysql    *mysql.Database    // onMySQL
 	node     *tidewire.Node     // node
 	probing  Probing            // probe
 

@@ -30,13 +30,5 @@ func openMySQL(ctx context.Context, url string, cfg config.Config, inspect bool,
 	case err != nil:
 		return nil, nil, fmt.Errorf("%w: database: %w", ErrMySQLUnreachable, err)
 	}
-	if !inspect && cfg.WritesDatabase() {
-		for _, f := range db.CheckWrites(ctx) {
-			if f.Fatal {
-				db.Close()
-				return nil, nil, config.Errorf("database: %v", f)
-			}
-		}
-	}
 	return db, db.Close, nil
 }
