@@ -12,7 +12,9 @@ func TestParse(t *testing.T) {
 		"sqlite:data/app.db": "sqlite data/app.db",
 		"postgres://h/d":     "postgresql postgres://h/d",
 		"host=h dbname=d":    "postgresql host=h dbname=d",
-		"mysql://h/d":        "",
+		"mysql://h/d":        "mysql mysql://h/d",
+		"mysql2://h/d":       "mysql mysql2://h/d",
+		"mongodb://h/d":      "",
 		"sqlite:":            "",
 		"":                   "",
 	} {
