@@ -1,12 +1,14 @@
 package mysql_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv"
@@ -216,4 +218,37 @@ func TestFeedConvergesAfterWhatHappensToAServer(t *testing.T) {
 		server.Start()
 	})
 	m.check()
+}
+
+// A backfill always has more rows ahead of the decoder than a read can compare. The sink holds the
+// decoder back here, so that one such transaction is certain to be there when the read begins.
+func TestReadIsNotRepeatedForTransactionsBeforeIt(t *testing.T) {
+	t.Parallel()
+	server, db := ownServer(t)
+	run(t, db, items+`INSERT INTO items
+		WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 39) SELECT a.i * 40 + b.i, 0, 0 FROM n a, n b`)
+	var snapshots atomic.Int64
+	begun := make(chan struct{})
+	count := func(packet []byte) {
+		if bytes.Contains(packet, []byte("CONSISTENT SNAPSHOT")) && snapshots.Add(1) == 1 {
+			close(begun)
+		}
+	}
+	proxy := testenv.NewProxy(t, server.Addr, testenv.ProxyOptions{Watch: func() testenv.Hooks { return testenv.Hooks{ToServer: count} }})
+	adapter := openAdapter(t, mysql.Options{URL: "mysql://root@" + proxy.Addr + "/shop?ssl-mode=DISABLED", MaxTransaction: 600_000})
+	_, err := adapter.Table(t.Context(), public("items"))
+	must(t, err)
+	r := feedtest.NewRecorder()
+	r.OnCommit = func(*feed.Tx) { <-begun }
+	r.Start(t, adapter)
+	run(t, db, strings.Repeat("UPDATE items SET a = a + 1;", 4))
+	var fence feed.Fence
+	must(t, adapter.Read(t.Context(), func(s feed.Snapshot) error {
+		fence = s.Fence()
+		return nil
+	}))
+	txs := r.Until(t, "the backfill", func(_ []string, txs []*feed.Tx) bool { return len(txs) == 4 })
+	if !fence.Includes(txs[3]) || snapshots.Load() != 1 {
+		t.Errorf("the read took %d snapshots, and includes the backfill: %t", snapshots.Load(), fence.Includes(txs[3]))
+	}
 }

@@ -25,8 +25,7 @@ type decoder struct {
 
 	file place // the start of the present file
 	// tx is the present group, or nil.
-	tx   *transaction
-	gtid string
+	tx *transaction
 	// isStatement means that the present group ends with its first statement.
 	isStatement bool
 }
@@ -50,15 +49,12 @@ func (dec *decoder) HandleEvent(event *replication.BinlogEvent) error {
 	if rotation, ok := event.Event.(*replication.RotateEvent); ok {
 		at := placeOf(string(rotation.NextLogName), rotation.Position)
 		dec.file = at.withOffset(0)
-		return dec.s.advance(at, "", nil, 0)
-	}
-	if event.Header.EventType == replication.FORMAT_DESCRIPTION_EVENT {
-		return nil // It opens each stream, and on MariaDB then gets a position beyond the log's end.
+		return dec.s.advance(at, nil, 0)
 	}
 	at := dec.file.withOffset(event.Header.LogPos)
 	err := dec.handle(event, at)
 	if err == nil && dec.tx == nil {
-		err = dec.s.advance(at, "", nil, 0)
+		err = dec.s.advance(at, nil, 0)
 	}
 	return err
 }
@@ -72,12 +68,10 @@ func (dec *decoder) handle(event *replication.BinlogEvent, at place) error {
 		return fmt.Errorf("the log has an event that cannot be followed: %s", event.Header.EventType)
 	}
 	switch e := event.Event.(type) {
-	case *replication.GTIDEvent:
-		dec.begin(gtidOf(e), true)
-	case *replication.GtidTaggedLogEvent:
-		dec.begin(gtidOf(&e.GTIDEvent), true)
+	case *replication.GTIDEvent, *replication.GtidTaggedLogEvent:
+		dec.begin(true)
 	case *replication.MariadbGTIDEvent:
-		dec.begin("", e.IsStandalone())
+		dec.begin(e.IsStandalone())
 	case *replication.TransactionPayloadEvent:
 		for _, packed := range e.Events {
 			if err := dec.handle(packed, at); err != nil {
@@ -94,17 +88,8 @@ func (dec *decoder) handle(event *replication.BinlogEvent, at place) error {
 	return nil
 }
 
-func gtidOf(e *replication.GTIDEvent) string {
-	source := fmt.Sprintf("%x-%x-%x-%x-%x", e.SID[:4], e.SID[4:6], e.SID[6:8], e.SID[8:10], e.SID[10:])
-	if tag := e.Tag.String(); tag != "" {
-		source += ":" + tag
-	}
-	return fmt.Sprintf("%s:%d", source, e.GNO)
-}
-
-func (dec *decoder) begin(gtid string, isStatement bool) {
+func (dec *decoder) begin(isStatement bool) {
 	dec.tx = &transaction{tables: dec.s.beginGroup(), maxBytes: dec.s.d.opts.MaxTransaction, cascades: dec.cascades}
-	dec.gtid = gtid
 	dec.isStatement = isStatement
 }
 
@@ -118,7 +103,7 @@ func (dec *decoder) commit(at place) error {
 		dec.s.d.log.Info("rereading the live queries of a table", "table", lost.table.Name.Table, "reason", lost.reason)
 	}
 	changes, bytes := tx.finish()
-	return dec.s.advance(at, dec.gtid, changes, bytes)
+	return dec.s.advance(at, changes, bytes)
 }
 
 // handleStatement reads transaction control. Any other statement ends the stream if it may concern
@@ -244,8 +229,12 @@ func loggedRows(t *table, e *replication.RowsEvent) ([]row.Row, error) {
 		if skipped := e.SkippedColumns[i]; len(skipped) > 0 && skipped[0] < len(t.Columns) {
 			return nil, errPartialRows
 		}
+		var former loggedRow
+		if e.Type() == replication.EnumRowsEventTypeUpdate && i%2 == 1 {
+			former = loggedRow{e.Rows[i-1], rows[i-1]}
+		}
 		var err error
-		if rows[i], err = t.logged(cells); err != nil {
+		if rows[i], err = t.logged(cells, former); err != nil {
 			return nil, err
 		}
 	}

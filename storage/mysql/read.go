@@ -3,11 +3,9 @@ package mysql
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 )
 
@@ -87,6 +85,9 @@ func (c *conn) tryBegin(ctx context.Context, s *stream) (fence, error) {
 	if err != nil {
 		return fence{}, err
 	}
+	if upper == w.from {
+		return fence{at: upper, s: s, upper: upper}, nil
+	}
 	if err := s.awaitDecoded(ctx, upper); err != nil {
 		return fence{}, err
 	}
@@ -100,34 +101,45 @@ func (c *conn) tryBegin(ctx context.Context, s *stream) (fence, error) {
 
 const beginSnapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
 
-// takeSnapshot begins a snapshot that includes all transactions before a window. It returns a place
-// after which the snapshot includes none.
+// awaitCommits waits for the transactions that MySQL is committing, which may be in its log before
+// queries see them. It gives 1 if that takes over a second.
+const awaitCommits = "SELECT WAIT_FOR_EXECUTED_GTID_SET(regexp_replace(@@global.gtid_owned, '#[0-9]+', ''), 1)"
+
+// takeSnapshot begins a snapshot, in one round trip. It moves the start of a window to a place up to
+// which the snapshot includes all transactions, and returns one after which it includes none.
 func (s *stream) takeSnapshot(ctx context.Context, c *conn, w *window) (upper place, err error) {
-	// A transaction reaches the log before queries see it, so the first statement asks about that.
-	// MariaDB also reports the place of a snapshot in these variables. But all sessions share them,
-	// so one that reads them at the same time as another can get the other's.
-	isVisible := "SHOW STATUS LIKE 'binlog_snapshot_%'"
-	answers := 2
-	if !s.d.maria {
-		isVisible = fmt.Sprintf("SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 1)", sqltext.Literal(w.gtids))
-		answers = 1
+	server := s.d.server.Load()
+	findLower := server.statusSQL() + "; " + awaitCommits
+	if s.d.maria {
+		// Outside a transaction, these variables have the last visible commit. Inside, they should
+		// have the place of its snapshot, but a session can get the value of another that asks too.
+		findLower = "SHOW STATUS LIKE 'binlog_snapshot_%'"
 	}
-	rows, err := texts(ctx, c, c.limitSQL(ctx)+isVisible+"; "+beginSnapshot+"; "+s.d.server.Load().logEndSQL())
+	rows, err := texts(ctx, c, c.limitSQL(ctx)+findLower+"; "+beginSnapshot+"; "+server.logEndSQL())
 	if err != nil {
 		return 0, err
 	}
-	end, err := parseLogEnd(rows[answers:])
-	switch {
-	case err != nil:
+	end, err := parseLogEnd(rows[min(2, len(rows)):])
+	if err != nil {
 		return 0, err
-	case end.server != s.start.server || end.at < w.from:
+	}
+	if end.server != s.start.server || end.at < w.from {
 		// The connection or the stream is left over from before a failover, so both end.
 		s.end(errOtherServer)
 		_ = c.Close()
 		return 0, errOtherServer
-	case s.d.maria && parsePlace(rows[0][1], rows[1][1]) < w.from, !s.d.maria && rows[0][0] != "0":
+	}
+	var lower place
+	switch {
+	case s.d.maria:
+		lower = parsePlace(rows[0][1], rows[1][1])
+	case rows[1][0] == "0":
+		lower = parsePlace(rows[0][0], rows[0][1])
+	}
+	if lower < w.from || lower > end.at {
 		return 0, errRetake
 	}
+	s.narrow(w, lower)
 	return end.at, nil
 }
 

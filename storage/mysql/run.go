@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -137,8 +136,6 @@ func (d *Database) runStream(ctx context.Context, sink feed.Sink, reason string)
 // startTimeout bounds the statements that precede a stream, against a server that has gone silent.
 const startTimeout = time.Minute
 
-var gtidOwner = regexp.MustCompile(`#\d+|\s`)
-
 // beginStream chooses the place from which a new stream reads. The descriptions of the tables are
 // right at that place if they are the same before and after it is chosen.
 func (d *Database) beginStream(ctx context.Context) (*stream, error) {
@@ -156,14 +153,6 @@ func (d *Database) beginStream(ctx context.Context) (*stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	gtids := ""
-	if !d.maria { // These transactions may be in the log before start, and not yet visible.
-		owned, err := texts(setup, d.pool, "SELECT @@global.gtid_owned")
-		if err != nil {
-			return nil, err
-		}
-		gtids = gtidOwner.ReplaceAllString(owned[0][0], "")
-	}
 	after, err := d.describeAgain(setup, before)
 	if err != nil {
 		return nil, err
@@ -172,7 +161,7 @@ func (d *Database) beginStream(ctx context.Context) (*stream, error) {
 	if !maps.Equal(before.byName, after.byName) {
 		return nil, fmt.Errorf("%w while the feed began", feed.ErrAltered)
 	}
-	return d.newStream(ctx, d.feed.streams.Add(1), start, gtids), nil
+	return d.newStream(ctx, d.feed.streams.Add(1), start), nil
 }
 
 // Probe implements [feed.Database].

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,8 +28,6 @@ type stream struct {
 	changed signal
 	// decoded is the end of the last transaction or other event that the decoder has finished.
 	decoded place
-	// gtids has the last transaction up to decoded, which may not be visible to queries yet.
-	gtids string
 	// statements counts those that may have altered a table.
 	statements int
 	group      groupState
@@ -57,9 +56,8 @@ type queued struct {
 
 // window collects the transactions that are decoded after a place, up to a size.
 type window struct {
-	from  place
-	gtids string // as stream.gtids was at that place
-	// The stream's lock guards these.
+	// The stream's lock guards these. Only the owner of the window changes from.
+	from        place
 	txs         []*feed.Tx
 	bytesLeft   int
 	hasOverflow bool
@@ -91,10 +89,10 @@ var (
 	errOtherServer = errors.New("mysql: another server has taken over, or the binary log was reset")
 )
 
-func (d *Database) newStream(ctx context.Context, number uint64, start logEnd, gtids string) *stream {
+func (d *Database) newStream(ctx context.Context, number uint64, start logEnd) *stream {
 	s := &stream{
 		d: d, number: number, start: start, renewal: make(chan struct{}, 1),
-		decoded: start.at, gtids: gtids, windows: map[*window]bool{}, queue: []queued{{}},
+		decoded: start.at, windows: map[*window]bool{}, queue: []queued{{}},
 	}
 	s.life, s.end = context.WithCancelCause(ctx)
 	return s
@@ -218,9 +216,9 @@ func (s *stream) beginGroup() *tableSet {
 	return s.d.tables.Load()
 }
 
-// advance records that the decoder has finished a transaction, or an event outside of any. gtid and
+// advance records that the decoder has finished a transaction, or an event outside of any.
 // changes may be empty.
-func (s *stream) advance(to place, gtid string, changes []feed.Change, bytes int) error {
+func (s *stream) advance(to place, changes []feed.Change, bytes int) error {
 	if len(changes) > 0 {
 		if err := s.awaitRoom(); err != nil {
 			return err
@@ -235,9 +233,6 @@ func (s *stream) advance(to place, gtid string, changes []feed.Change, bytes int
 		for w := range s.windows {
 			w.add(tx, bytes)
 		}
-	}
-	if gtid != "" {
-		s.gtids = gtid
 	}
 	s.decoded = max(s.decoded, to)
 	s.group = between
@@ -298,12 +293,20 @@ func hasInvalidation(tx *feed.Tx) bool { return tx.Changes[len(tx.Changes)-1].Op
 func (s *stream) openWindow() (*window, *tableSet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w := &window{from: s.decoded, gtids: s.gtids, bytesLeft: s.d.opts.MaxTransaction}
+	w := &window{from: s.decoded, bytesLeft: s.d.opts.MaxTransaction}
 	s.windows[w] = true
 	if s.group == incomplete {
 		return w, &tableSet{}
 	}
 	return w, s.d.tables.Load()
+}
+
+// narrow makes a window begin at a later place.
+func (s *stream) narrow(w *window, from place) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w.from = from
+	w.txs = slices.DeleteFunc(w.txs, func(tx *feed.Tx) bool { return place(tx.ID) <= from })
 }
 
 func (s *stream) closeWindow(w *window) {
@@ -322,6 +325,9 @@ func (s *stream) drain(w *window) (txs []*feed.Tx, isComplete bool) {
 }
 
 func (w *window) add(tx *feed.Tx, bytes int) {
+	if place(tx.ID) <= w.from {
+		return
+	}
 	w.bytesLeft -= bytes
 	if w.bytesLeft < 0 {
 		w.hasOverflow = true

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -10,16 +11,38 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// logged converts a row of the log. Cells after the table's columns belong to hidden ones.
-func (t *table) logged(cells []any) (row.Row, error) {
+// loggedRow is a row of the log with its conversion.
+type loggedRow struct {
+	cells  []any
+	values row.Row
+}
+
+// logged converts a row of the log. Cells after the table's columns belong to hidden ones. It takes
+// unchanged values from the row before an update, which is zero for other changes.
+func (t *table) logged(cells []any, former loggedRow) (row.Row, error) {
 	r := make(row.Row, len(t.Columns))
 	for i, c := range t.Columns {
+		if former.cells != nil && isSameText(cells[i], former.cells[i]) {
+			r[i] = former.values[i]
+			continue
+		}
 		var err error
 		if r[i], err = t.stored[i].value(c.Type, cells[i]); err != nil {
 			return nil, fmt.Errorf("column %s: %w", c.Name, err)
 		}
 	}
 	return r, nil
+}
+
+func isSameText(a, b any) bool {
+	switch a := a.(type) {
+	case string:
+		return a == b
+	case []byte:
+		b, isBytes := b.([]byte)
+		return isBytes && bytes.Equal(a, b)
+	}
+	return false
 }
 
 // value converts a cell of the log to the value that a read gives.
