@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/exactkey"
@@ -20,7 +21,8 @@ const maxRereadRows = 250
 func selectCommitted(subjects []*subject) (statements []sqltx.Statement, _ error) {
 	for _, group := range byToldColumns(subjects) {
 		perStatement := maxRereadRows
-		if len(group) <= maxPipelined { // A constant key spares the planner all other partitions.
+		// A constant key spares the planner all other partitions, and needs no VALUES.
+		if len(group) <= maxPipelined || sqldialect.Of(group[0].table.Engine).StrictSubqueries {
 			perStatement = 1
 		}
 		for some := range slices.Chunk(group, perStatement) {

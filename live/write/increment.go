@@ -32,7 +32,11 @@ func (p *plan) assigned(s *builder, column int, v row.Value) string {
 	if slices.ContainsFunc(p.sets, func(s set) bool { return s.column == column && s.subtracts }) {
 		operator = " - "
 	}
-	return "COALESCE(" + sqltext.Quote(p.table.Columns[column].Name) + ", 0)" + operator + s.bind(v)
+	amount := s.bind(v)
+	if format := p.dialect().AsDecimal; format != "" && v.Kind() == row.Numeric {
+		amount = fmt.Sprintf(format, amount)
+	}
+	return "COALESCE(" + sqltext.Quote(p.table.Columns[column].Name) + ", 0)" + operator + amount
 }
 
 func isNumber(t row.Type) bool {

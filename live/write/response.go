@@ -46,15 +46,14 @@ func (w *Write) Violated(err error) (columns []string) {
 		}
 		return failed.writes()[0].Violated(err)
 	}
-	if isTooLong(err) {
-		return w.tooLongColumns(err)
-	}
 	if v, ok := errors.AsType[*sqltx.Violation](err); ok {
 		for _, c := range v.Columns {
 			if w.mayName(c) {
 				columns = append(columns, c.Origin)
 			}
 		}
+	} else if isTooLong(err) {
+		return w.tooLongColumns(err)
 	}
 	return columns
 }

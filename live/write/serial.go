@@ -15,9 +15,9 @@ const lockClass = "1415017332"
 // protect their rules, as with count(*) < 3: the row that would break the rule does not exist yet.
 // A write locks its own table and those that such rules read, in the order of their names, until it
 // commits. Each statement returns the isolation level. SQLite has one writer anyway.
-func (w *Write) serialLocks(p *plan) (locks []sqltx.Statement) {
+func (w *Write) serialLocks(p *plan) (locks []sqltx.Statement, _ error) {
 	if !w.entity.Strict || p.dialect().OneWriter {
-		return nil
+		return nil, nil
 	}
 	var tables []*row.Table
 	found := false
@@ -27,7 +27,10 @@ func (w *Write) serialLocks(p *plan) (locks []sqltx.Statement) {
 		found = found || some
 	}
 	if !found {
-		return nil
+		return nil, nil
+	}
+	if p.dialect().NoTransactionLocks {
+		return nil, misdeclared("strict with a count or a negated subquery needs PostgreSQL or SQLite")
 	}
 	var names []string
 	for _, t := range append(tables, p.table) {
@@ -40,7 +43,7 @@ func (w *Write) serialLocks(p *plan) (locks []sqltx.Statement) {
 			SQL: `SELECT current_setting('transaction_isolation') FROM pg_advisory_xact_lock(` + lockClass + `, $1::regclass::oid::int4)`,
 		}})
 	}
-	return locks
+	return locks, nil
 }
 
 // checkIsolation restarts a transaction whose snapshot predates its locks, so that its rules would

@@ -135,6 +135,10 @@ func (in *input) args(names []string, types []row.Type, engine row.Engine) ([]an
 		if i < len(types) {
 			t = types[i]
 		}
+		if name == now && sqldialect.Of(engine).TimeLayout != "" {
+			args[i] = in.at.UTC().Format(sqldialect.Of(engine).TimeLayout)
+			continue
+		}
 		raw, err := in.value(name)
 		if err == nil {
 			args[i], err = argOf(raw, engine, t)

@@ -8,7 +8,7 @@
 // statement runs, so a forbidden write meets no constraint and fires no trigger. The row is read
 // again after the write, so what triggers made of it counts. Where a trigger or a generated value
 // may supply a column that the rules read, a proposed row that fails is still written: the stored
-// row decides, and every error is reported as WRITE_FORBIDDEN.
+// row decides, and every error is reported as WRITE_FORBIDDEN. On MySQL such a row is rejected.
 //
 // On PostgreSQL an update that sets no column that the rules read usually has them as its
 // WHERE. It then takes two round trips, the second of which is the commit.
@@ -166,6 +166,9 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 		s, err := parse(text, db.Engine())
 		if err != nil {
 			return refuse("%v", err)
+		}
+		if s.returning && w.dialect().NoReturning {
+			return refuse("RETURNING needs PostgreSQL or SQLite: use insert, update or steps, which return their rows")
 		}
 		s.returning = s.returning && !def.WithholdRows
 		w.sql = append(w.sql, s)

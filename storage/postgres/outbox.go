@@ -49,7 +49,7 @@ type eventStore struct{ w writes }
 func (eventStore) Dialect() outbox.Dialect {
 	return outbox.Dialect{
 		Now:       "(extract(epoch FROM pg_catalog.clock_timestamp()) * 1000000)::bigint",
-		Elements:  "pg_catalog.json_array_elements_text",
+		Elements:  "pg_catalog.json_array_elements_text(%s)",
 		LimitIdle: setLocal("idle_in_transaction_session_timeout", fmt.Sprintf("'%dms'", outbox.Lease.Milliseconds())),
 		Order:     "due",
 	}

@@ -28,7 +28,7 @@ type eventStore struct{ d *Database }
 
 func (eventStore) Dialect() outbox.Dialect {
 	// The clock has only milliseconds, so the rowid breaks ties.
-	return outbox.Dialect{Now: "CAST(unixepoch('subsec') * 1000000 AS INTEGER)", Elements: "json_each", LimitIdle: "NULL", Order: "due, rowid"}
+	return outbox.Dialect{Now: "CAST(unixepoch('subsec') * 1000000 AS INTEGER)", Elements: "json_each(%s)", LimitIdle: "NULL", Order: "due, rowid"}
 }
 
 func (s eventStore) Locate(ctx context.Context) (outbox.Place, error) {

@@ -38,13 +38,19 @@ type Query func(sql string, args ...any) ([][]string, error)
 type Dialect struct {
 	// Now is the database's clock, in Unix microseconds.
 	Now string
-	// Elements is the function whose column "value" has the texts of a JSON array.
+	// Elements is the format of a table whose column "value" has the texts of a JSON array.
 	Elements string
 	// LimitIdle makes the database end the transaction if its client stops for a lease's length.
 	LimitIdle string
 	// Order sorts events by when they became due.
 	Order string
+	// LockLease and Number are set if statements cannot return the rows that they write. LockLease
+	// locks the row of {lease}, and inserts it if it is missing. Number is the format of the UPDATE
+	// that joins {events} to a query of the columns chosen and place, and sets seq to $1 + place.
+	LockLease, Number string
 }
+
+func (d Dialect) hasReturning() bool { return d.LockLease == "" }
 
 // Place says where the events are.
 type Place struct {
@@ -78,7 +84,7 @@ type Tx interface {
 // LeaseSuffix turns the name of the table of events into that of the lease.
 const LeaseSuffix = "_lease"
 
-// CreateSQL returns the script that makes the tables in either database.
+// CreateSQL returns the script that makes the tables in PostgreSQL or SQLite.
 func CreateSQL(table string) string {
 	return fmt.Sprintf(`CREATE TABLE %[1]s (id text PRIMARY KEY, seq bigint, at bigint NOT NULL, due bigint NOT NULL, `+
 		`deferrals int NOT NULL DEFAULT 0, bytes int NOT NULL, body text NOT NULL); `+

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -19,15 +20,16 @@ const (
 
 // Table is the table of events. It is safe for concurrent use.
 type Table struct {
-	db    Database
-	names *strings.Replacer
+	db      Database
+	dialect Dialect
+	names   *strings.Replacer
 }
 
 // NewTable returns the table that [Database.Locate] has found.
 func NewTable(db Database, name string) *Table {
 	d := db.Dialect()
-	return &Table{db, strings.NewReplacer(
-		"{events}", name, "{lease}", name+LeaseSuffix, "{now}", d.Now, "{elements}", d.Elements, "{limit idle}", d.LimitIdle, "{order}", d.Order,
+	return &Table{db, d, strings.NewReplacer(
+		"{events}", name, "{lease}", name+LeaseSuffix, "{now}", d.Now, "{limit idle}", d.LimitIdle, "{order}", d.Order,
 	)}
 }
 
@@ -49,8 +51,8 @@ type Backlog struct {
 
 // Backlog reads the whole table.
 func (t *Table) Backlog(ctx context.Context) (Backlog, error) {
-	rows, err := t.db.Read(ctx, t.names.Replace(`SELECT count(*), count(*) FILTER (WHERE due <= (SELECT {now})),
-		count(*) FILTER (WHERE deferrals > 0), {now} - min(at) FROM {events}`))
+	rows, err := t.db.Read(ctx, t.names.Replace(`SELECT count(*), count(CASE WHEN due <= (SELECT {now}) THEN 1 END),
+		count(CASE WHEN deferrals > 0 THEN 1 END), {now} - min(at) FROM {events}`))
 	if err != nil {
 		return Backlog{}, err
 	}
@@ -90,7 +92,7 @@ type Turn struct {
 // cluster sends each event at once from the node that has committed it.
 func (t *Table) Take(ctx context.Context, turn Turn) (events []Event, err error) {
 	err = t.db.Transact(ctx, func(query Query) error {
-		tx := &transaction{query: query, names: t.names}
+		tx := &transaction{query: query, dialect: t.dialect, names: t.names}
 		events = tx.take(turn)
 		return tx.err
 	})
@@ -102,18 +104,22 @@ func (t *Table) Take(ctx context.Context, turn Turn) (events []Event, err error)
 
 // Renew extends the lease, if the sender still has it.
 func (t *Table) Renew(ctx context.Context, sender string) error {
-	const renew = `UPDATE {lease} SET expires = {now} + CAST($2 AS bigint) WHERE holder = $1 RETURNING {limit idle}`
+	renew := `UPDATE {lease} SET expires = {now} + ` + text(Lease.Microseconds()) + ` WHERE holder = $1`
+	if t.dialect.hasReturning() {
+		renew += ` RETURNING {limit idle}`
+	}
 	return t.db.Transact(ctx, func(query Query) error {
-		_, err := query(t.names.Replace(renew), sender, text(Lease.Microseconds()))
+		_, err := query(t.names.Replace(renew), sender)
 		return err
 	})
 }
 
 // transaction runs statements until one fails. Later ones return no rows.
 type transaction struct {
-	query Query
-	names *strings.Replacer
-	err   error
+	query   Query
+	dialect Dialect
+	names   *strings.Replacer
+	err     error
 }
 
 func (tx *transaction) run(sql string, args ...any) (rows [][]string) {
@@ -126,8 +132,7 @@ func (tx *transaction) run(sql string, args ...any) (rows [][]string) {
 func (tx *transaction) take(turn Turn) []Event {
 	// The row is locked even if another sender has the lease. That sender then either sees all that
 	// has committed by now, or has released the lease.
-	lease := tx.run(`INSERT INTO {lease} VALUES (1, '', 0, 0) ON CONFLICT (id) DO UPDATE SET id = 1
-		RETURNING holder, expires, seq, {now}, {limit idle}`)
+	lease := tx.lockLease()
 	if tx.err != nil {
 		return nil
 	}
@@ -145,7 +150,7 @@ func (tx *transaction) take(turn Turn) []Event {
 	}
 	if turn.Recall != nil {
 		list, _ := json.Marshal(turn.Recall) // Strings always encode.
-		tx.run(`UPDATE {events} SET due = at WHERE deferrals = 0 AND id IN (SELECT value FROM {elements}($1))`, string(list))
+		tx.run(`UPDATE {events} SET due = at WHERE deferrals = 0 AND id IN (SELECT value FROM `+tx.elements("$1")+`)`, string(list))
 		tx.run(`UPDATE {events} SET seq = NULL WHERE seq IS NOT NULL`)
 	}
 	// The clock keeps numbers rising after the database has been restored from a backup.
@@ -160,6 +165,18 @@ func (tx *transaction) take(turn Turn) []Event {
 	return events
 }
 
+// lockLease returns one row with the holder, the expiry, the last number and the time.
+func (tx *transaction) lockLease() [][]string {
+	if tx.dialect.hasReturning() {
+		return tx.run(`INSERT INTO {lease} VALUES (1, '', 0, 0) ON CONFLICT (id) DO UPDATE SET id = 1
+			RETURNING holder, expires, seq, {now}, {limit idle}`)
+	}
+	tx.run(tx.dialect.LockLease)
+	return tx.run(`SELECT holder, expires, seq, {now} FROM {lease}`)
+}
+
+func (tx *transaction) elements(array string) string { return fmt.Sprintf(tx.dialect.Elements, array) }
+
 // acknowledge deletes events unless they have been set aside since. A handler acknowledges a late
 // request of a former sender without acting on it, so the id alone would lose such an event.
 func (tx *transaction) acknowledge(handled []Event) {
@@ -171,16 +188,24 @@ func (tx *transaction) acknowledge(handled []Event) {
 		ids[i] = e.ID
 	}
 	list, _ := json.Marshal(ids) // Strings always encode.
-	tx.run(`DELETE FROM {events} WHERE seq BETWEEN $1 AND $2 AND id IN (SELECT value FROM {elements}($3))`,
+	tx.run(`DELETE FROM {events} WHERE seq BETWEEN $1 AND $2 AND id IN (SELECT value FROM `+tx.elements("$3")+`)`,
 		text(handled[0].Seq), text(handled[len(handled)-1].Seq), string(list))
 }
 
 // numberDue numbers the next batch once the last is done, and returns how many numbers it has used.
 func (tx *transaction) numberDue(after, now int64) int64 {
-	return int64(len(tx.run(`UPDATE {events} SET seq = CAST($1 AS bigint) + place
-		FROM (SELECT id AS chosen, row_number() OVER (ORDER BY {order}) AS place FROM {events}
-			WHERE seq IS NULL AND due <= $2 ORDER BY {order} LIMIT `+text(MaxBatch)+`) AS batch
-		WHERE id = chosen AND NOT EXISTS (SELECT 1 FROM {events} WHERE seq IS NOT NULL) RETURNING 1`, text(after), text(now))))
+	const numbered = `SELECT 1 FROM {events} WHERE seq IS NOT NULL`
+	batch := `SELECT id AS chosen, row_number() OVER (ORDER BY {order}) AS place FROM {events}
+		WHERE seq IS NULL AND due <= $2 ORDER BY {order} LIMIT ` + text(MaxBatch)
+	if tx.dialect.hasReturning() {
+		return int64(len(tx.run(`UPDATE {events} SET seq = CAST($1 AS bigint) + place FROM (`+batch+`) AS batch
+			WHERE id = chosen AND NOT EXISTS (`+numbered+`) RETURNING 1`, text(after), text(now))))
+	}
+	if len(tx.run(numbered)) > 0 {
+		return 0
+	}
+	tx.run(fmt.Sprintf(tx.dialect.Number, batch), text(after), text(now))
+	return int64(len(tx.run(numbered)))
 }
 
 func (tx *transaction) lowest(limit int) (events []Event) {

@@ -1,8 +1,10 @@
 package sqldialect
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"regexp"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -73,7 +75,14 @@ type Default struct {
 	ReplacesNull bool
 	// Cast is the PostgreSQL type with its modifier. It is empty if the role may not name it.
 	Cast string
+	// Convert is the format of an expression as the column would store it, where Cast cannot say so.
+	Convert string
+	// Counter means that the value is the one that [WriteForms.LastKey] returns afterwards.
+	Counter bool
 }
+
+// Converted applies Convert to an expression.
+func (d Default) Converted(sql string) string { return fmt.Sprintf(cmp.Or(d.Convert, "%s"), sql) }
 
 // ConstantDefault matches a default that is a literal. Its groups are a string and any other one.
 var ConstantDefault = regexp.MustCompile(`(?i)^\(*(?:'((?:[^']|'')*)'|(-?[0-9.]+|true|false|null))\)*(?:::[\w "\[\].]+)?$`)

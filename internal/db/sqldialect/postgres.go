@@ -19,6 +19,7 @@ var postgres = Dialect{
 		Trigrams: true, PartialOldRows: true, RowSecurity: true,
 	},
 	Catalog:         postgresCatalog{},
+	WriteForms:      postgresWrites,
 	Title:           "PostgreSQL",
 	KeyAdvice:       "let a sequence generate the key",
 	ParamMark:       "$",
@@ -30,6 +31,12 @@ var postgres = Dialect{
 	ForUpdate:       " FOR NO KEY UPDATE",
 	ForUpdateNoWait: " FOR NO KEY UPDATE NOWAIT",
 	Fence:           " OFFSET 0",
+}
+
+var postgresWrites = WriteForms{
+	DefaultRow: " DEFAULT VALUES",
+	WriteClock: "SELECT (extract(epoch FROM pg_catalog.now()) * 1000000)::bigint",
+	Isolation:  "SELECT current_setting('transaction_isolation')",
 }
 
 type postgresCatalog struct{}

@@ -16,6 +16,7 @@ import (
 var sqlite = Dialect{
 	Traits:         Traits{DynamicTypes: true, FoldsNames: true, LikeFoldsCase: true, NullsFirst: true, NamedIndexes: true, OneWriter: true, Embedded: true, JoinsCommits: true},
 	Catalog:        sqliteCatalog{},
+	WriteForms:     WriteForms{DefaultRow: " DEFAULT VALUES"},
 	Title:          "SQLite",
 	KeyAdvice:      "declare the key INTEGER PRIMARY KEY AUTOINCREMENT",
 	ParamMark:      "?",

@@ -37,10 +37,17 @@ const (
 	IsolatingBoundary
 )
 
-// Stepper is a transaction that can hold several writes, and is no [Batcher].
+// Stepper is a transaction that can hold several writes, and is no [Batcher]. Mutations with steps
+// or a where fail in a transaction that is neither.
 type Stepper interface {
 	// EndStep ends one write.
 	EndStep(ctx context.Context, kind Boundary) error
+}
+
+// Locker is a transaction that takes the locks which its database's SQL would not end with it.
+type Locker interface {
+	// Lock waits for the lock with a number, and holds it until the transaction has ended.
+	Lock(ctx context.Context, number uint64) error
 }
 
 // Result holds the rows that a statement returned, or the number that it changed.

@@ -1,0 +1,127 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	driver "github.com/go-sql-driver/mysql"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// CheckSQL prepares a statement of a mutation. If it is wrong, the error wraps [feed.ErrStatement].
+// With [Options.Inspect], so it does for a missing privilege. MySQL's parameters have no types.
+func (d *Database) CheckSQL(ctx context.Context, sql string) ([]row.Kind, error) {
+	err := d.tryToPrepare(ctx, sql)
+	_, ofServer := errors.AsType[*driver.MySQLError](err)
+	const numberColumnDenied = 1143
+	switch {
+	case !d.opts.Inspect && (number(err) == numberTableDenied || number(err) == numberColumnDenied):
+		return nil, nil
+	case ofServer && !isOutage(err) && !errors.Is(err, errNoConnection):
+		return nil, fmt.Errorf("%w: %w", feed.ErrStatement, err)
+	}
+	return nil, err
+}
+
+var errNoConnection = errors.New("mysql: no connection")
+
+// tryToPrepare has the server check a statement and its privileges, without running it.
+func (d *Database) tryToPrepare(ctx context.Context, sql string) (verdict error) {
+	text, _ := rewrite(sql, d.config.DBName)
+	connected := false
+	err := d.borrow(ctx, d.writes, func(c *conn) error {
+		connected = true
+		prepared, err := c.PrepareContext(ctx, text)
+		if err != nil {
+			return err
+		}
+		return prepared.Close()
+	})
+	if err != nil && !connected {
+		return fmt.Errorf("%w: %w", errNoConnection, err)
+	}
+	return err
+}
+
+// ownTables are tables that Tidewire keeps in the application's database.
+type ownTables struct {
+	names  []string
+	create []string // the statements that make them unless they exist
+}
+
+var ownKeys = ownTables{[]string{keyTable}, []string{createKeys}}
+
+var ownPrivileges = []string{"SELECT", "INSERT", "UPDATE", "DELETE"}
+
+// setUpSQL returns the statements with which an owner lets the user keep some tables.
+func (d *Database) setUpSQL(ctx context.Context, own ownTables) string {
+	statements := slices.Concat([]string{"USE " + backquoted(d.config.DBName)}, own.create)
+	for _, table := range own.names {
+		statements = append(statements, d.grantSQL(ctx, ownPrivileges, table))
+	}
+	return strings.Join(statements, "; ")
+}
+
+func (d *Database) grantSQL(ctx context.Context, privileges []string, table string) string {
+	account := sqltext.Literal(d.config.User)
+	if rows, err := texts(ctx, d.pool, "SELECT substring_index(current_user(), '@', -1)"); err == nil {
+		account += "@" + sqltext.Literal(rows[0][0])
+	}
+	return fmt.Sprintf("GRANT %s ON %s.%s TO %s", strings.Join(privileges, ", "), backquoted(d.config.DBName), backquoted(table), account)
+}
+
+// backquoted quotes a name for a session with any sql_mode.
+func backquoted(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
+
+// lacking returns those of some privileges that the user has on no column of a table. It prepares
+// statements, because the catalog does not show what roles and wildcards grant.
+func (d *Database) lacking(ctx context.Context, table string, privileges []string) (missing []string, _ error) {
+	probes := map[string]string{
+		"SELECT": "SELECT 1 FROM %s",
+		"INSERT": "INSERT INTO %s (_tidewire) VALUES (NULL)",
+		"UPDATE": "UPDATE %s SET _tidewire = NULL",
+		"DELETE": "DELETE FROM %s",
+		"CREATE": "CREATE TABLE IF NOT EXISTS %s (id int)",
+	}
+	for _, privilege := range privileges {
+		if probes[privilege] == "" {
+			continue
+		}
+		err := d.tryToPrepare(ctx, fmt.Sprintf(probes[privilege], sqltext.Quote(table)))
+		if number(err) == numberTableDenied {
+			missing = append(missing, privilege)
+		} else if isOutage(err) || errors.Is(err, errNoConnection) || ctx.Err() != nil {
+			return nil, err
+		}
+	}
+	return missing, nil
+}
+
+// locate reports whether all of some tables exist. fix is empty if the user can use or create them.
+func (d *Database) locate(ctx context.Context, own ownTables) (exist bool, fix string, _ error) {
+	exist = true
+	usable := true
+	for _, table := range own.names {
+		needed := ownPrivileges
+		err := d.tryToPrepare(ctx, "SELECT 1 FROM "+table)
+		if err != nil {
+			exist = false
+			needed = append(slices.Clone(needed), "CREATE")
+		}
+		missing, err := d.lacking(ctx, table, needed)
+		if err != nil {
+			return false, "", err
+		}
+		usable = usable && len(missing) == 0
+	}
+	if !usable {
+		fix = d.setUpSQL(ctx, own)
+	}
+	return exist, fix, nil
+}
