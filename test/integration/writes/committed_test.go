@@ -87,7 +87,7 @@ func (w *world) announce(def tidewire.Write) string {
 }
 
 func (w *world) eventTable() string {
-	if w.kind == onSQLite {
+	if w.kind == onSQLite || w.kind == onMySQL {
 		return "_tidewire_events"
 	}
 	return "tidewire_meta.tidewire_events"

@@ -1,5 +1,5 @@
 // Package writes_test tests upserts, increments and steps through a node: on SQLite, on PostgreSQL,
-// and under PostgreSQL's policies.
+// and under PostgreSQL's policies. If TIDEWIRE_TEST_MYSQL names a server, they run there instead.
 package writes_test
 
 import (
@@ -73,6 +73,7 @@ const (
 	onSQLite   = "sqlite"
 	onPostgres = "postgres"
 	onPolicies = "policies"
+	onMySQL    = "mysql"
 )
 
 func onEach(t *testing.T, f func(t *testing.T, w *world)) {
@@ -85,7 +86,12 @@ func onEach(t *testing.T, f func(t *testing.T, w *world)) {
 	}
 }
 
-var worldKinds = []string{onSQLite, onPostgres, onPolicies}
+var worldKinds = func() []string {
+	if os.Getenv("TIDEWIRE_TEST_MYSQL") != "" {
+		return []string{onMySQL}
+	}
+	return []string{onSQLite, onPostgres, onPolicies}
+}()
 
 // runsCase deals the cases of a table out to the kinds of world. In make long, each runs them all.
 func (w *world) runsCase(i int) bool {
@@ -116,11 +122,15 @@ func newWorld(t testing.TB, kind string, through func(url string) string) *world
 	testenv.Slow(t)
 	w := &world{t: t, kind: kind}
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
-	if kind == onSQLite {
+	switch kind {
+	case onMySQL:
+		w.sql = app.NewDatabase(t, app.MySQL)
+		must(w.sql.SQL.Exec(file("mysql")))
+	case onSQLite:
 		w.sql = app.NewDatabase(t, app.SQLite)
 		must(w.sql.SQL.Exec("PRAGMA foreign_keys = OFF"))
 		w.exec(generatedID.ReplaceAllString(file("schema"), "INTEGER PRIMARY KEY") + file("sqlite"))
-	} else {
+	default:
 		w.sql = app.NewDatabase(t, app.Postgres)
 		createRole.Do(func() { w.exec("CREATE ROLE app_user") })
 		w.exec(`CREATE FUNCTION next_id(t text) RETURNS int LANGUAGE plpgsql SECURITY DEFINER AS $$ DECLARE n int; BEGIN
@@ -182,6 +192,8 @@ func literal(v any) string {
 		return "NULL"
 	case string:
 		return "'" + v + "'"
+	case []byte:
+		return "'" + string(v) + "'"
 	}
 	return fmt.Sprint(v)
 }

@@ -68,11 +68,16 @@ func (w *world) dump() string {
 }
 
 func (w *world) restore(dump string) {
-	settings := ""
-	if w.kind != onSQLite {
-		settings = "SET LOCAL session_replication_role = replica;"
+	replace := "DELETE FROM " + strings.Join(tables, "; DELETE FROM ") + ";" + dump
+	switch w.kind {
+	case onSQLite:
+		w.exec(replace)
+	case onMySQL: // A counter that is set too low continues after the largest id.
+		const rewind = " AUTO_INCREMENT = 1; "
+		must(w.sql.SQL.Exec("SET foreign_key_checks = 0; " + replace + "ALTER TABLE " + strings.Join(tables, rewind+"ALTER TABLE ") + rewind + "SET foreign_key_checks = 1"))
+	default:
+		w.exec("SET LOCAL session_replication_role = replica;" + replace)
 	}
-	w.exec(settings + "DELETE FROM " + strings.Join(tables, "; DELETE FROM ") + ";" + dump)
 }
 
 // plan is a step with its values. Without a list it has one item.
