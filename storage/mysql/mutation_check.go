@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,14 +15,50 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
+// CodeMutations means that the user may not write a table that mutations need.
+const CodeMutations Code = "MYSQL_MUTATIONS"
+
+// CheckWrites looks for what prevents mutations from keeping their keys, and from writing to their
+// tables. rights are INSERT, UPDATE and DELETE, as far as each table needs them. It changes
+// nothing.
+func (d *Database) CheckWrites(ctx context.Context, rights map[row.Name][]string) []Finding {
+	findings, err := d.checkWrites(ctx, rights)
+	if err != nil {
+		findings = append(findings, refusal(CodeUnreachable, err.Error(), "check the URL, and that the server is running"))
+	}
+	return findings
+}
+
+func (d *Database) checkWrites(ctx context.Context, rights map[row.Name][]string) (findings []Finding, _ error) {
+	_, fix, err := d.locate(ctx, ownKeys)
+	if err != nil {
+		return nil, err
+	}
+	if fix != "" {
+		cause := d.account(ctx) + " may not create or use " + keyTable + ", in which mutations keep their keys"
+		findings = append(findings, refusal(CodeMutations, cause, "run: "+fix+";"))
+	}
+	byName := func(a, b row.Name) int { return strings.Compare(a.Table, b.Table) }
+	for _, name := range slices.SortedFunc(maps.Keys(rights), byName) {
+		missing, err := d.lacking(ctx, name.Table, rights[name])
+		if err != nil {
+			return findings, err
+		}
+		if len(missing) > 0 {
+			cause := fmt.Sprintf("%s may not %s in %s, as mutations do", d.account(ctx), strings.Join(missing, ", "), name.Table)
+			findings = append(findings, refusal(CodeMutations, cause, "run: "+d.grantSQL(ctx, missing, name.Table)+";"))
+		}
+	}
+	return findings, nil
+}
+
 // CheckSQL prepares a statement of a mutation. If it is wrong, the error wraps [feed.ErrStatement].
 // With [Options.Inspect], so it does for a missing privilege. MySQL's parameters have no types.
 func (d *Database) CheckSQL(ctx context.Context, sql string) ([]row.Kind, error) {
 	err := d.tryToPrepare(ctx, sql)
 	_, ofServer := errors.AsType[*driver.MySQLError](err)
-	const numberColumnDenied = 1143
 	switch {
-	case !d.opts.Inspect && (number(err) == numberTableDenied || number(err) == numberColumnDenied):
+	case !d.opts.Inspect && (number(err) == errTableDenied || number(err) == errColumnDenied):
 		return nil, nil
 	case ofServer && !isOutage(err) && !errors.Is(err, errNoConnection):
 		return nil, fmt.Errorf("%w: %w", feed.ErrStatement, err)
@@ -32,7 +69,7 @@ func (d *Database) CheckSQL(ctx context.Context, sql string) ([]row.Kind, error)
 var errNoConnection = errors.New("mysql: no connection")
 
 // tryToPrepare has the server check a statement and its privileges, without running it.
-func (d *Database) tryToPrepare(ctx context.Context, sql string) (verdict error) {
+func (d *Database) tryToPrepare(ctx context.Context, sql string) error {
 	text, _ := rewrite(sql, d.config.DBName)
 	connected := false
 	err := d.borrow(ctx, d.writes, func(c *conn) error {
@@ -61,7 +98,7 @@ var ownPrivileges = []string{"SELECT", "INSERT", "UPDATE", "DELETE"}
 
 // setUpSQL returns the statements with which an owner lets the user keep some tables.
 func (d *Database) setUpSQL(ctx context.Context, own ownTables) string {
-	statements := slices.Concat([]string{"USE " + backquoted(d.config.DBName)}, own.create)
+	statements := slices.Concat([]string{"USE " + backticked(d.config.DBName)}, own.create)
 	for _, table := range own.names {
 		statements = append(statements, d.grantSQL(ctx, ownPrivileges, table))
 	}
@@ -69,15 +106,9 @@ func (d *Database) setUpSQL(ctx context.Context, own ownTables) string {
 }
 
 func (d *Database) grantSQL(ctx context.Context, privileges []string, table string) string {
-	account := sqltext.Literal(d.config.User)
-	if rows, err := texts(ctx, d.pool, "SELECT substring_index(current_user(), '@', -1)"); err == nil {
-		account += "@" + sqltext.Literal(rows[0][0])
-	}
-	return fmt.Sprintf("GRANT %s ON %s.%s TO %s", strings.Join(privileges, ", "), backquoted(d.config.DBName), backquoted(table), account)
+	on := backticked(d.config.DBName) + "." + backticked(table)
+	return "GRANT " + strings.Join(privileges, ", ") + " ON " + on + " TO " + d.account(ctx)
 }
-
-// backquoted quotes a name for a session with any sql_mode.
-func backquoted(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
 // lacking returns those of some privileges that the user has on no column of a table. It prepares
 // statements, because the catalog does not show what roles and wildcards grant.
@@ -94,7 +125,7 @@ func (d *Database) lacking(ctx context.Context, table string, privileges []strin
 			continue
 		}
 		err := d.tryToPrepare(ctx, fmt.Sprintf(probes[privilege], sqltext.Quote(table)))
-		if number(err) == numberTableDenied {
+		if number(err) == errTableDenied {
 			missing = append(missing, privilege)
 		} else if isOutage(err) || errors.Is(err, errNoConnection) || ctx.Err() != nil {
 			return nil, err

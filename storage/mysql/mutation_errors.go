@@ -21,18 +21,18 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Numbers of the server's errors.
+// The numbers of the server's errors that only writes tell apart.
 const (
-	numberDuplicate   = 1062
-	numberTableDenied = 1142
-	numberNoTable     = 1146
-	numberDeadlock    = 1213
-	numberSignal      = 1644
+	errDuplicate    = 1062
+	errColumnDenied = 1143
+	errTooLong      = 1406
+	errDeadlock     = 1213
+	errSignal       = 1644
 )
 
 // constraintKinds has the errors whose SQLSTATE does not tell which kind of constraint has failed.
 var constraintKinds = map[uint16]string{
-	numberDuplicate: mutation.Unique, 1586: mutation.Unique, 1761: mutation.Unique, 1762: mutation.Unique,
+	errDuplicate: mutation.Unique, 1586: mutation.Unique, 1761: mutation.Unique, 1762: mutation.Unique,
 	1048: mutation.NotNull, 1364: mutation.NotNull,
 	1216: mutation.ForeignKey, 1217: mutation.ForeignKey, 1451: mutation.ForeignKey, 1452: mutation.ForeignKey,
 	3819: mutation.Check, 4025: mutation.Check,
@@ -46,7 +46,7 @@ var passingErrors = []uint16{
 	1205, 3572, 3058, // A lock was not granted.
 	1290, 1792, 1836, // The server is read-only, as after a failover.
 	1053, 1317, 1927, 4031, // The statement or its session was ended.
-	1021, 1041, 1114, 1461, // The server lacks space, memory or prepared statements.
+	1021, 1041, 1114, errTooManyPrepared, // The server lacks space, memory or prepared statements.
 }
 
 // isOutage reports whether the server could not be reached, or could not write for now.
@@ -71,9 +71,9 @@ func explain(err error) error {
 		return mutation.Constraint(mutation.Value, err)
 	case !ofServer:
 		return err
-	case raised.Number == numberDeadlock:
+	case raised.Number == errDeadlock:
 		return fmt.Errorf("%w: %w", mutation.ErrAgain, err)
-	case raised.Number == numberSignal || string(raised.SQLState[:2]) == "45":
+	case raised.Number == errSignal || string(raised.SQLState[:2]) == "45":
 		return mutation.Raise(raised.Message, err)
 	case constraintKinds[raised.Number] != "":
 		return mutation.Constraint(constraintKinds[raised.Number], err)
@@ -91,8 +91,6 @@ var (
 	violatedKey     = regexp.MustCompile("[`\"]([^`\"]+)[`\"], CONSTRAINT .* FOREIGN KEY (\\(.*?\\))")
 )
 
-const numberTooLong = 1406
-
 // withColumns adds the columns to the error of a constraint, or of a text that is too long.
 func (tx *writeTx) withColumns(ctx context.Context, err error) error {
 	raised, ofServer := errors.AsType[*driver.MySQLError](err)
@@ -103,13 +101,13 @@ func (tx *writeTx) withColumns(ctx context.Context, err error) error {
 	// mentions is SQL that names the columns.
 	var mentions string
 	switch kind := constraintKinds[raised.Number]; {
-	case kind == mutation.NotNull || raised.Number == numberTooLong:
+	case kind == mutation.NotNull || raised.Number == errTooLong:
 		mentions = sqltext.Quote(submatch(firstQuotedName, raised.Message))
 	case kind == mutation.ForeignKey:
 		if key := violatedKey.FindStringSubmatch(raised.Message); key != nil {
 			table, mentions = key[1], key[2]
 		}
-	case raised.Number == numberDuplicate:
+	case raised.Number == errDuplicate:
 		const columns = `SELECT concat('"', column_name, '"') FROM information_schema.statistics
 			WHERE table_schema = database() AND table_name = ? AND index_name = ?`
 		index := strings.TrimPrefix(submatch(lastQuotedName, raised.Message), table+".") // MariaDB omits the table.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"strings"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
@@ -15,8 +14,6 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
-
-const beginWrite = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; BEGIN"
 
 // writeTx is the transaction of a write. It begins in the round trip that claims the key, and
 // commits in the one that stores the answer. Those scripts cannot have parameters, so their values
@@ -45,7 +42,7 @@ func (tx *writeTx) do(ctx context.Context, statement string, f func() error) err
 	}
 	if !tx.begun {
 		tx.begun = true
-		if _, err := tx.conn.ExecContext(ctx, beginWrite); err != nil {
+		if _, err := tx.conn.ExecContext(ctx, "BEGIN"); err != nil {
 			tx.ended = mutation.Unavailable(err)
 			return tx.ended
 		}
@@ -65,7 +62,7 @@ func (tx *writeTx) Claim(ctx context.Context, actor, key string, hash []byte) (*
 	script := fmt.Sprintf("INSERT INTO %s (actor, name, hash, at) VALUES (x'%x', x'%x', x'%x', now(6))", keyTable, actor, key, hash)
 	if !tx.begun {
 		tx.begun = true
-		script = beginWrite + "; " + script
+		script = "BEGIN; " + script
 	}
 	tx.claimed = fmt.Sprintf("actor = x'%x' AND name = x'%x'", actor, key)
 	err := tx.do(ctx, "", func() error {
@@ -73,9 +70,9 @@ func (tx *writeTx) Claim(ctx context.Context, actor, key string, hash []byte) (*
 		return err
 	})
 	switch number(err) {
-	case numberNoTable, numberTableDenied:
+	case errNoTable, errTableDenied:
 		return nil, fmt.Errorf("%w: %w", errNoKeys, err)
-	case numberDuplicate:
+	case errDuplicate:
 		return tx.kept(ctx, actor, key)
 	}
 	return nil, err
@@ -124,7 +121,7 @@ func (tx *writeTx) restoreSession(ctx context.Context) {
 	if len(tx.restore) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
 	defer cancel()
 	// This fails only with the connection, whose end restores everything.
 	_, _ = tx.conn.ExecContext(ctx, "ROLLBACK; "+strings.Join(tx.restore, "; "))
@@ -133,20 +130,14 @@ func (tx *writeTx) restoreSession(ctx context.Context) {
 // Select runs a statement that returns rows of a table, as [feed.Snapshot] does.
 func (tx *writeTx) Select(ctx context.Context, q feed.Select) (rows []row.Row, err error) {
 	if q.SQL == sqldialect.MySQLFingerprint {
-		return []row.Row{{row.TextValue(tx.d.fingerprint())}}, nil
+		// Each migration of a followed table begins a new stream.
+		return []row.Row{{row.TextValue(fmt.Sprint(tx.d.feed.streams.Load()))}}, nil
 	}
 	err = tx.do(ctx, q.SQL, func() (err error) {
 		rows, err = tx.conn.Select(ctx, q)
 		return err
 	})
 	return rows, err
-}
-
-// fingerprint returns a text that changes when a migration ends the stream.
-func (d *Database) fingerprint() string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return fmt.Sprint(d.stream)
 }
 
 // Run runs a statement and returns how many rows it found, even if it left them as they were.
@@ -176,7 +167,7 @@ func (tx *writeTx) execute(ctx context.Context, statement string, args []any) (s
 
 // Temporary implements [sqltx.Classifier].
 func (tx *writeTx) Temporary(err error) bool {
-	return number(err) == numberDeadlock || isOutage(err)
+	return number(err) == errDeadlock || isOutage(err)
 }
 
 // EndStep implements [sqltx.Stepper]. MySQL defers no constraint, so nothing is left to check.

@@ -75,7 +75,7 @@ type Default struct {
 	ReplacesNull bool
 	// Cast is the PostgreSQL type with its modifier. It is empty if the role may not name it.
 	Cast string
-	// Convert is the format of an expression as the column would store it, where Cast cannot say so.
+	// Convert is the format of an expression as the column stores it, if there is no Cast.
 	Convert string
 	// Counter means that the value is the one that [WriteForms.LastKey] returns afterwards.
 	Counter bool

@@ -3,8 +3,8 @@ package sqldialect
 // WriteForms is what differs between databases in the statements that change rows.
 type WriteForms struct {
 	// NoReturning means that a statement cannot return the rows that it writes, so they are
-	// selected by their keys. LastKey is then SQL for the number that the last insert has taken from
-	// a counter.
+	// selected by their keys. LastKey is then SQL for the number that the last insert has taken
+	// from a counter.
 	NoReturning bool
 	LastKey     string
 	// NoSelfReference means that a subquery of an UPDATE cannot read the updated table.

@@ -24,7 +24,7 @@ const (
 
 // DialectOf returns the dialect of a database's statements.
 func DialectOf(engine row.Engine) Dialect {
-	if engine == row.SQLite {
+	if engine == row.SQLite || engine == row.MySQL { // Both have names in backticks.
 		return SQLite
 	}
 	return PostgreSQL

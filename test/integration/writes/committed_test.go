@@ -123,6 +123,9 @@ func TestCommittedEventsHaveOldAndNewRows(t *testing.T) {
 			{tidewire.Write{SQL: []string{"UPDATE markers SET seen = 4 WHERE id = 1 RETURNING id"}, RowSecurity: w.kind == onPolicies}, nil, "result:[{id:1}]"},
 			{setNote, object{"id": 1, "note": strings.Repeat("x", 200_000)}, "xx},records:[{of:marker,id:1}],truncated:true"},
 		} {
+			if c.def.SQL != nil && w.kind == onMySQL { // It has no RETURNING.
+				continue
+			}
 			w.wantVerdict("ann", w.announce(c.def), c.input, "ok")
 			w.wantEvent(c.want)
 		}

@@ -87,7 +87,7 @@ func onEach(t *testing.T, f func(t *testing.T, w *world)) {
 }
 
 var worldKinds = func() []string {
-	if os.Getenv("TIDEWIRE_TEST_MYSQL") != "" {
+	if app.OnMySQL() {
 		return []string{onMySQL}
 	}
 	return []string{onSQLite, onPostgres, onPolicies}

@@ -35,10 +35,14 @@ func onPostgreSQL(t *testing.T, f func(t *testing.T, w *world, meter *testenv.Me
 // addCards adds a table with the cards 1 to n of ann. Its entity "card" hides trashed ones, and
 // those of other users, who may be sent one. A frozen card cannot be changed.
 func (w *world) addCards(n int) {
+	index := "CREATE UNIQUE INDEX live_names ON cards (name) WHERE trashed IS NULL /* where else */;"
+	if w.kind == onMySQL { // It has no partial indexes.
+		index = ""
+	}
 	w.exec(fmt.Sprintf(`CREATE TABLE cards (id INTEGER PRIMARY KEY, owner TEXT NOT NULL DEFAULT 'ann', name TEXT, secret TEXT,
 			stock INTEGER NOT NULL DEFAULT 10 CHECK (stock >= 0), frozen INTEGER NOT NULL DEFAULT 0, trashed BIGINT, body TEXT);
-		CREATE UNIQUE INDEX live_names ON cards (name) WHERE trashed IS NULL /* where else */;
-		WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO cards (id) SELECT i FROM n`, n))
+		%s
+		WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO cards (id) SELECT i FROM n`, index, n))
 	card := tidewire.Entity{
 		Name: "card", From: "cards", Visible: "owner = $actor.id AND trashed IS NULL", Insert: "frozen = 0", Write: "frozen = 0",
 		Writable: []string{"owner", "name", "stock", "frozen", "trashed", "body"}, Columns: []string{"owner", "name", "stock", "frozen", "body"},

@@ -2,7 +2,9 @@ package writes_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -207,4 +209,35 @@ func TestOnMySQLUnsupportedWritesAreRefusedAtTheStart(t *testing.T) {
 func (w *world) awaitStatement(pattern string) {
 	running := "SELECT id FROM information_schema.processlist WHERE db = database() AND id <> connection_id() AND info LIKE '" + pattern + "'"
 	testenv.Eventually(w.t, "the statement", func() bool { return len(w.rows(running)) > 0 })
+}
+
+func TestOnMySQLResponsesShowOnlyWhatTheUserCanQuery(t *testing.T) {
+	for where, shown := range map[string]map[string]bool{
+		"owner = $actor.id":    {"ann": true, "ANN": false},
+		"team IN VISIBLE team": {"ann": true, "bob": false},
+		"team = $team AND team IN (SELECT id FROM teams WHERE boss = $actor.id)": {"ann": true, "ann ": false},
+	} {
+		w := newWorld(t, onMySQL, nil)
+		w.createStaff()
+		w.serveStaff(payrollWhere(where))
+		for user, want := range shown {
+			for _, request := range staffRequests {
+				if !slices.Contains([]string{"sql", "keyless", "remove"}, request.mutation) {
+					w.wantSalary(where+": "+user+": "+request.body, w.post(user, request.mutation, "", request.body), want)
+				}
+			}
+			w.exec("DELETE FROM people WHERE id = 2")
+		}
+	}
+
+	// Of a long list that the user gives away, the response has the values that were in the query.
+	w := newWorld(t, onMySQL, nil)
+	w.createStaff()
+	w.serveStaff(payrollWhere("owner = $actor.id"))
+	w.exec("WITH RECURSIVE n (i) AS (SELECT 2 UNION ALL SELECT i + 1 FROM n WHERE i < 40) INSERT INTO people (id) SELECT i FROM n")
+	give := w.declare(tidewire.Write{Steps: []write.Step{{Entity: "person", Each: "$ids", Key: object{"id": "$item"}, Update: object{"owner": "bob"}}}})
+	response := w.post("ann", give, "", string(must(json.Marshal(object{"input": object{"ids": numbers(1, 40)}}))))
+	if n := strings.Count(response, salary); n != 40 {
+		t.Errorf("the response has %d salaries, want 40: %.300s", n, response)
+	}
 }

@@ -76,7 +76,9 @@ func (w *world) serveStaff(payroll tidewire.Query) {
 		"keyless": {SQL: []string{"UPDATE people SET name = $name WHERE id = $id RETURNING name, salary"}, RowSecurity: secured},
 		"remove":  {SQL: []string{"DELETE FROM people WHERE id = $id RETURNING id, name, salary"}},
 	} {
-		check(w.node.Mutation(tidewire.Mutation{Name: name, Guard: tidewire.Public, Write: &def}))
+		if def.SQL == nil || w.kind != onMySQL {
+			check(w.node.Mutation(tidewire.Mutation{Name: name, Guard: tidewire.Public, Write: &def}))
+		}
 	}
 }
 

@@ -107,7 +107,7 @@ func TestStepsCannotPassAStateThatSingleWritesCouldNotReach(t *testing.T) {
 			return tidewire.Step{Entity: "ticket", Key: object{"id": id}, Delete: true}
 		}
 		steps := func(steps ...tidewire.Step) string { return w.declare(tidewire.Write{Steps: steps}) }
-		if w.kind != onSQLite {
+		if w.kind == onPostgres || w.kind == onPolicies {
 			w.wantVerdict("bob", steps(role("owner"), deleteTicket(2), role("member")), nil, "MUTATION_REFUSED RAISED at 0")
 		}
 		w.wantVerdict("ann", steps(deleteTicket(2), role("member"), deleteTicket(4)), nil, "WRITE_FORBIDDEN at 2")

@@ -58,9 +58,12 @@ func TestMayHideExemptsOnlyItsColumnsFromVisible(t *testing.T) {
 	onEach(t, func(t *testing.T, w *world) {
 		w.addCards(6)
 		const giveAway = "UPDATE cards SET owner = 'bob' WHERE id = 2;"
-		if w.kind == onSQLite {
+		switch w.kind {
+		case onSQLite:
 			w.exec("CREATE TRIGGER give AFTER UPDATE OF trashed ON cards WHEN NEW.id = 2 BEGIN " + giveAway + " END")
-		} else {
+		case onMySQL:
+			w.exec("CREATE TRIGGER give BEFORE UPDATE ON cards FOR EACH ROW SET NEW.owner = IF(NEW.id = 2, 'bob', NEW.owner)")
+		default:
 			w.exec(`CREATE FUNCTION give() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ` + giveAway + ` RETURN NULL; END $$;
 				CREATE TRIGGER give AFTER UPDATE OF trashed ON cards FOR EACH ROW WHEN (NEW.id = 2) EXECUTE FUNCTION give()`)
 		}

@@ -185,7 +185,11 @@ func TestWhereOverManyRowsTakesAtMostTwiceTheRoundTripsOfOne(t *testing.T) {
 
 func TestWhereDeletesRowsThatCascadeToEachOther(t *testing.T) {
 	onEach(t, func(t *testing.T, w *world) {
-		w.exec("ALTER TABLE tickets ADD parent integer REFERENCES tickets ON DELETE CASCADE")
+		reference := " REFERENCES tickets (id) ON DELETE CASCADE"
+		if w.kind == onMySQL {
+			reference = ", ADD FOREIGN KEY (parent)" + reference
+		}
+		w.exec("ALTER TABLE tickets ADD parent integer" + reference)
 		name := w.declare(tidewire.Write{Entity: "ticket", Where: "id >= $least", Delete: true})
 		for _, firstChild := range []int{101, 120} { // The second is behind a group of writes.
 			for id := 100; id < 125; id++ {
