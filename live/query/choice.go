@@ -143,5 +143,6 @@ func (p *proofPlan) probe(s *proofSource, common []*node) *Nested {
 		Definition: Definition{Name: list.Definition.Name}, Table: list.Table, Reads: list.Reads, sparse: true,
 		where: conjunction(append(tests, common...)), order: order, terms: terms, sources: list.sources,
 	}
+	plans.Of(n.Query).Branch = branchOf
 	return n
 }

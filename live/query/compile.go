@@ -544,6 +544,9 @@ func (c *compiler) compare(left syntax.Operand, o op, right syntax.Operand) *nod
 	n := c.leaf(o)
 	n.col = c.use(left)
 	typ := c.typ(n.col)
+	if typ.Kind == row.JSON {
+		c.needsFullSyntax(left.Pos, "a comparison of JSON", useGeneratedColumn)
+	}
 	n.collate = typ.Collation
 	if right.Kind == syntax.IsColumn {
 		n.col2 = c.use(right)

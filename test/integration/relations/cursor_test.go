@@ -17,18 +17,30 @@ func TestCursorsFollowTheOrderOfTheDatabase(t *testing.T) {
 		if db.Engine() == row.SQLite {
 			collation, bytes = "NOCASE", "BINARY"
 		}
-		db.exec("CREATE TABLE t (id integer PRIMARY KEY, a integer, s text COLLATE " + collation + ", f real)")
+		if db.Engine() == row.MySQL {
+			collation, bytes = "utf8mb4_unicode_ci", "BINARY"
+		}
+		const create = "CREATE TABLE t (id integer PRIMARY KEY, a integer, s text COLLATE %s, f real)"
+		db.exec(fmt.Sprintf(create, collation))
 		for i := range 30 {
 			db.exec(fmt.Sprintf("INSERT INTO t VALUES (%d, %s, %s, %s)", i, pick(r, "NULL", "1", "2"), pick(r, "NULL", "'a'", "'A'", "'B'"), pick(r, "NULL", "0.1", "0.7")))
 		}
-		table := db.table("t")
+		table, reference := db.table("t"), db
+		if db.Engine() == row.MySQL { // It cannot run the oracle's order.
+			reference = openSQLite(t)
+			reference.exec(fmt.Sprintf(create, "NOCASE") + "; " + strings.Join(db.insertsOf(table), "; "))
+		}
 		for range 100 {
 			var keys []string
 			for _, i := range r.Perm(3)[:1+r.IntN(3)] {
 				keys = append(keys, []string{"a", pick(r, "s", "s COLLATE "+bytes), "f"}[i]+pick(r, "", " DESC")+pick(r, "", " NULLS FIRST", " NULLS LAST"))
 			}
 			def := query.Definition{Name: "q", Order: strings.Join(keys, ", "), Page: query.Page{Size: 50}}
-			all, reverse, at := db.rows(table, query.Statement{SQL: "SELECT * FROM t ORDER BY " + def.Order + ", id"}), pick(r, true, false), r.IntN(30)
+			order := def.Order + ", id"
+			if db.Engine() == row.MySQL && strings.Contains(keys[len(keys)-1], " DESC") {
+				order += " DESC"
+			}
+			all, reverse, at := reference.rows(table, query.Statement{SQL: "SELECT * FROM t ORDER BY " + order}), pick(r, true, false), r.IntN(30)
 			if reverse {
 				slices.Reverse(all)
 			}

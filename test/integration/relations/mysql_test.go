@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/feed"
@@ -202,13 +204,14 @@ func TestMySQLRefusesWhatItLacks(t *testing.T) {
 	}{
 		{query.Definition{SQL: "SELECT 1 AS id"}, "sql needs a PostgreSQL or SQLite database"},
 		{query.Definition{SQL: "SELECT 1 AS id", RowSecurity: true}, "row security needs a PostgreSQL database"},
-		{query.Definition{From: "shown"}, "shown"},
+		{query.Definition{From: "shown"}, "views need PostgreSQL or SQLite"},
 		{where("id IN SET some"), "set some: sql needs a PostgreSQL or SQLite database"},
 		{where("search(name, $q)"), "search needs PostgreSQL or SQLite: use contains"},
 		{where("to_tsvector(name) @@ plainto_tsquery($q)"), "full-text search needs PostgreSQL: use contains"},
 		{where("name::int = 7"), "a cast needs PostgreSQL or SQLite"},
 		{where("meta ->> 'a' = 'b'"), "the operator ->> needs PostgreSQL or SQLite: use a generated column"},
 		{where("meta @> '{}'"), "the operator @> needs PostgreSQL or SQLite: use a generated column"},
+		{where("meta = '{}'"), "a comparison of JSON needs PostgreSQL or SQLite"},
 		{where("'a' = ANY (meta)"), "use a generated column"},
 		{where("name > $now"), "a time in the text column name needs PostgreSQL or SQLite"},
 		{where("name = n"), "column name is text and n is int"},
@@ -261,12 +264,96 @@ func TestMySQLOpensAListWithAnIncludeInFewStatements(t *testing.T) {
 	}
 }
 
+// The lists wait for the only reader, and are then read together.
+func TestMySQLOpensManyListsTogether(t *testing.T) {
+	db := openMySQL(t, organizationsSQL...)
+	e := &engine{t: t}
+	e.Engine = run(t, live.Options{Database: gated{db.Database, &e.gate, &e.held}, Reads: 1})
+	check(t, e.Declare(query.Definition{Name: "thread", From: "comments", Where: "task_id = $task AND task_id IN (SELECT id FROM tasks WHERE id = $task)"}))
+	e.open("thread", `{"task":0}`, 1)
+	before, release := e.Stats().Selects, e.holdReads()
+	var opening sync.WaitGroup
+	for task := 1; task <= 40; task++ {
+		opening.Go(func() {
+			en, err := e.Acquire(t.Context(), "thread", fmt.Appendf(nil, `{"task":%d}`, task), nil)
+			if want := fmt.Sprintf("%d1 %[1]d2 %[1]d3", task); err != nil || idsOf(en) != want {
+				t.Errorf("task %d: got the error %v, or other rows than %s", task, err, want)
+			}
+		})
+	}
+	testenv.Eventually(t, "all lists", func() bool { return e.Stats().Entries == 41 })
+	release()
+	opening.Wait()
+	if statements := e.Stats().Selects - before; statements >= 40 {
+		t.Errorf("40 lists took %d statements, want fewer than one each", statements)
+	}
+}
+
+// There are more parents than one statement takes, and the rest is no power of two.
+func TestMySQLBatchesKeepTheirParentsApart(t *testing.T) {
+	db := openMySQL(t, `CREATE TABLE owners (id integer PRIMARY KEY, name text);
+		CREATE TABLE pets (id text PRIMARY KEY, owner text, at integer NOT NULL, notes json, KEY (owner, at))`,
+		`WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 74) INSERT INTO owners SELECT i, IF(i % 2, 'O', 'o') || (i DIV 2) FROM n;
+		INSERT INTO pets SELECT k || id, name, k = 'a', NULL FROM owners, (SELECT 'a' AS k UNION SELECT 'b' UNION SELECT 'C') ks;
+		UPDATE pets SET notes = json_array(repeat('x', 400000)) WHERE id = 'a1'`)
+	e := start(db)
+	ofOwner := map[string]string{"owner": "name"}
+	check(t, e.DeclareEntity(live.Entity{Name: "pet", From: "pets"}))
+	owners := must(e.try(query.Definition{From: "owners", Include: map[string]query.Include{
+		"pets": {Many: "pet", On: ofOwner, Order: "at DESC", Limit: 2}, "count": {Count: "pet", On: ofOwner, Where: "coalesce(at, 0) = 0"},
+	}}, ""))
+	rows := rowsOf[struct {
+		Count int
+		Pets  []struct{ ID string }
+	}](owners)
+	for i, got := range rows {
+		if want := fmt.Sprintf("{2 [{a%d} {b%[1]d}]}", i); fmt.Sprint(got) != want {
+			t.Errorf("got %v, want %s", got, want)
+		}
+	}
+	if statements := e.Stats().Selects; len(rows) != 75 || statements > 5 {
+		t.Errorf("%d rows took %d statements, want 75 rows and at most 5", len(rows), statements)
+	}
+}
+
+func TestMySQLComparesTextsOfOtherCharacterSets(t *testing.T) {
+	for _, set := range []string{"latin1", "utf8mb3"} {
+		t.Run(set, func(t *testing.T) {
+			e := start(openMySQL(t, "CREATE TABLE people (id integer PRIMARY KEY, name varchar(9) CHARACTER SET "+set+", KEY (name))",
+				"INSERT INTO people VALUES (1, 'e'), (2, '?'), (3, 'é')"))
+			for _, where := range []string{"name = $p", "name IN ($p, 'x')", "name LIKE $p", "id IN (SELECT id FROM people WHERE name = $p)"} {
+				def := query.Definition{From: "people", Where: where}
+				if _, err := e.try(def, `{"p":"😀"}`); err == nil {
+					t.Errorf("%s: got no error for a character that the column lacks", where)
+				}
+				e.want(must(e.try(def, `{"p":"é"}`)), "3")
+			}
+		})
+	}
+}
+
+// Such a result could not be read again, so it must not stay open with its last rows.
+func TestMySQLEndsAResultThatMixesCollations(t *testing.T) {
+	db := openMySQL(t, `CREATE TABLE docs (id integer PRIMARY KEY, owner text); CREATE TABLE users (name text PRIMARY KEY);
+		INSERT INTO docs VALUES (1, 'bob'); INSERT INTO users VALUES ('bob')`)
+	docs := must(start(db).try(query.Definition{From: "docs", Where: "owner IN (SELECT name FROM users)"}, ""))
+	db.exec("ALTER TABLE users CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci")
+	testenv.Eventually(t, "the end of the result", func() bool { return docs.Err() != nil })
+}
+
 func TestMySQLCascadesReachOnlyTheirOwnTenant(t *testing.T) {
 	db := openMySQL(t, organizationsSQL...)
 	e := startOrganizations(t, db)
 	thread, board := e.open("thread", `{"task":1}`, 1), e.open("board", `{"project":2}`, 2)
 	other := e.open("thread", `{"task":41}`, 2)
-	e.settle(thread, board, other)
+	// A cascade invalidates a table until the adapter has a snapshot from after it was first read.
+	testenv.Eventually(t, "a cascade without a read", func() bool {
+		before := e.Stats().Selects
+		db.exec("INSERT INTO orgs VALUES (3); INSERT INTO projects VALUES (3, 3); INSERT INTO tasks VALUES (300, 3)")
+		db.exec("DELETE FROM orgs WHERE id = 3")
+		e.settle(thread, board, other)
+		return e.Stats().Selects == before
+	})
 	before := e.Stats().Selects
 	db.exec("DELETE FROM orgs WHERE id = 1")
 	e.want(thread, "")

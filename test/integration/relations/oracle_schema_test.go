@@ -68,11 +68,7 @@ var (
 	longBody = strings.Repeat("x", 2100)
 )
 
-const (
-	firstBulkID = 1000
-	// maxRecursion is the most rows that MySQL takes from a recursive query.
-	maxRecursion = 1000
-)
+const firstBulkID = 1000
 
 func referencesOf(table string) []reference {
 	return slices.DeleteFunc(slices.Clone(references), func(ref reference) bool { return ref.table != table })
@@ -280,9 +276,7 @@ func (w *workspace) addBulk() {
 	default:
 		return
 	}
-	for from := firstBulkID; from <= firstBulkID+rows; from += maxRecursion {
-		w.setup = append(w.setup, w.insertBulk(from, min(from+maxRecursion-1, firstBulkID+rows)))
-	}
+	w.setup = append(w.setup, w.insertBulk(firstBulkID, firstBulkID+rows))
 	if w.large == "issue" && w.IntN(2) == 0 {
 		w.setup = append(w.setup, fmt.Sprint("INSERT INTO issue_label (id, v, issue_id, label_id) SELECT id, v, id, 1 FROM issue WHERE id >= ", firstBulkID))
 	}

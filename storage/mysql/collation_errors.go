@@ -1,0 +1,22 @@
+package mysql
+
+// The server cannot compare a column with a text that its character set lacks, as an emoji in
+// utf8mb3, nor two columns of different collations. Repeating such a read would not help.
+const (
+	errMixOfTwo      = 1267 // MariaDB also reports a parameter in this way.
+	errMixOfThree    = 1270
+	errMixOfMany     = 1271
+	errUnconvertible = 3988
+)
+
+// isBadValue implements [sqlinfo.Attached.IsBadValue].
+func isBadValue(err error) bool {
+	switch number(err) {
+	case errMixOfTwo, errMixOfThree, errMixOfMany, errUnconvertible:
+		return true
+	}
+	return false
+}
+
+// isBadParameter implements [sqlinfo.Attached.IsBadParameter].
+func isBadParameter(err error) bool { return number(err) == errUnconvertible }
