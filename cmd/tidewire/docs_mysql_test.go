@@ -11,8 +11,7 @@ import (
 // mysqlPage has examples that only MySQL can run.
 const mysqlPage = "docs/operations/mysql.md"
 
-// A reader follows the page, with other names for the user and the database. The settings of GTIDs
-// are left out, because tests share the server, which has them already.
+// A reader follows the page, with other names for the user and the database.
 func TestMySQLPageWorksAsPrinted(t *testing.T) {
 	t.Parallel()
 	db := newMySQLApp(t, fileText("testdata/mysql/laravel.sql")+
@@ -23,7 +22,7 @@ func TestMySQLPageWorksAsPrinted(t *testing.T) {
 		"mysql://tidewire:secret@localhost/shop", strings.Replace(db.url, "root@", user+":secret@", 1))
 	blocks := map[string][]string{}
 	for _, e := range examples(t) {
-		if e.page == mysqlPage && !strings.HasPrefix(e.text, "SET PERSIST") {
+		if e.page == mysqlPage && notRun[e.String()] == "" {
 			blocks[e.language] = append(blocks[e.language], rename.Replace(e.text))
 		}
 	}
@@ -31,19 +30,20 @@ func TestMySQLPageWorksAsPrinted(t *testing.T) {
 		t.Fatalf("this test does not know all of %q", blocks)
 	}
 	e := env{"JWT_SECRET": jwtSecret}
-	wantTasks := func(yaml, email, want string) {
+	wantTasks := func(yaml, email string, want int) {
 		t.Helper()
 		wantStrictPass(t, e, mysqlPage, writeConfig(t, yaml), "doctor")
 		rows, err := queryOnce(t, serve(t, yaml, e), "tasks", token(t, "1", map[string]any{"email": email}))
-		if err != nil || !strings.Contains(rows, want) || strings.Contains(rows, "of Bob") {
-			t.Errorf("got %q, %v; want %q, and no task of Bob", rows, err, want)
+		if err != nil || strings.Count(rows, `"title"`) != want {
+			t.Errorf("%s got %q, %v; want %d tasks", email, rows, err, want)
 		}
 	}
 	db.exec(blocks["sql"][0])
 	first := blocks["yaml"][0]
-	wantTasks(first, "ann@example.com", "of Ann")
+	wantTasks(first, "ann@example.com", 1)
 	withBans := first[:strings.Index(first, "entities:")] + blocks["yaml"][1] + "\n" + first[strings.Index(first, "queries:"):]
-	wantTasks(withBans, "bob@example.com", "")
+	wantTasks(withBans, "ann@example.com", 2)
+	wantTasks(withBans, "bob@example.com", 0)
 
 	db.exec(blocks["sql"][1])
 	writing := strings.Replace(first, "\nqueries:", "\n    writable: [title]\nqueries:", 1) +

@@ -168,6 +168,11 @@ func TestMySQLAcceptsTheMutationsOfInitAndUninstallLeavesNothing(t *testing.T) {
 			}
 
 			orPanic(0, s.stop())
+			db.exec("CREATE TABLE _tidewire_events (id int PRIMARY KEY); INSERT INTO _tidewire_events VALUES (1)")
+			if _, _, err := tw(t, nil, "uninstall", db.url); err == nil || !strings.Contains(err.Error(), "events still wait") {
+				t.Errorf("with an event that waits: %v", err)
+			}
+			db.exec("DELETE FROM _tidewire_events")
 			wantInText(t, mustRun(t, "uninstall", "-c", config), "done: DROP TABLE `_tidewire_mutations`")
 			wantInText(t, mustRun(t, "uninstall", db.url), "Nothing was removed")
 			if after := db.value(countTables); after != before {
@@ -194,7 +199,7 @@ mutations: [{name: link, entity: note, update: {url: $url}, guard: public}]
 
 	out, err := doctorSays(t, yaml)
 	wantInText(t, out, "denies access by the text of bans.email")
-	if !errors.Is(err, doctor.ErrUnwell) || db.followFixes(out, "GRANT") < 2 || db.followFixes(out, "CREATE INDEX") != 2 {
+	if !errors.Is(err, doctor.ErrUnwell) || db.followFixes(out, "(?:GRANT|USE)") != 3 || db.followFixes(out, "CREATE INDEX") != 2 {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if out, err := doctorSays(t, yaml); err != nil || strings.Contains(out, "CREATE INDEX") {

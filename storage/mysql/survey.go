@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -73,22 +72,11 @@ func (d *Database) surveyTable(ctx context.Context, t *survey.Table) error {
 		}
 		t.Indexes = append(t.Indexes, names)
 	}
-	table, key := sqltext.Quote(t.Table), sqltext.Quote(t.Def.Columns[t.Def.Key[0]].Name)
-	t.MayInsert = d.mayRun(ctx, "INSERT INTO "+table+" ("+key+") VALUES (NULL)")
-	t.MayUpdate = d.mayRun(ctx, "UPDATE "+table+" SET "+key+" = "+key)
-	t.MayDelete = d.mayRun(ctx, "DELETE FROM "+table)
-	return ctx.Err()
-}
-
-// mayRun reports whether the user has the privileges for a statement. It only prepares it, which
-// also takes account of roles and of grants by pattern.
-func (d *Database) mayRun(ctx context.Context, statement string) bool {
-	const tableDenied, columnDenied = 1142, 1143
-	prepared, err := d.pool.PrepareContext(ctx, statement)
-	if err == nil {
-		_ = prepared.Close()
-	}
-	return number(err) != tableDenied && number(err) != columnDenied
+	missing, err := d.lacking(ctx, t.Table, []string{"INSERT", "UPDATE", "DELETE"})
+	t.MayInsert = !slices.Contains(missing, "INSERT")
+	t.MayUpdate = !slices.Contains(missing, "UPDATE")
+	t.MayDelete = !slices.Contains(missing, "DELETE")
+	return err
 }
 
 func (d *Database) surveyForeignKeys(ctx context.Context, found *survey.Database) error {

@@ -14,17 +14,16 @@ const isOwnTable = "(left(table_name, 10) = '_tidewire_')"
 // Uninstall drops the tables that Tidewire has created, and returns the statements that it ran. It
 // fails while committed events wait for the backend. Stop all servers first.
 func (d *Database) Uninstall(ctx context.Context) (ran []string, err error) {
-	const events = "_tidewire_events"
 	listed, err := texts(ctx, d.pool, `SELECT table_name FROM information_schema.tables
 		WHERE table_schema = database() AND `+isOwnTable+` ORDER BY table_name`)
 	if err != nil {
 		return nil, fmt.Errorf("mysql: uninstall: %w", err)
 	}
 	tables := slices.Concat(listed...)
-	if slices.Contains(tables, events) {
-		waiting, err := texts(ctx, d.pool, "SELECT count(*) FROM "+events)
+	if slices.Contains(tables, eventTable) {
+		waiting, err := texts(ctx, d.pool, "SELECT count(*) FROM "+eventTable)
 		if err == nil && waiting[0][0] != "0" {
-			err = outbox.Undelivered(events, waiting[0][0])
+			err = outbox.Undelivered(eventTable, waiting[0][0])
 		}
 		if err != nil {
 			return nil, fmt.Errorf("mysql: uninstall: %w", err)

@@ -87,6 +87,7 @@ var list = []check{
 	{run: (*examination).replication, needs: database | onPostgres | probe},
 	{run: (*examination).writeGrants, needs: database | onPostgres},
 	{run: (*examination).mysqlSetup, needs: database | onMySQL | probe},
+	{run: (*examination).mysqlWriteGrants, needs: database | onMySQL | probe},
 }
 
 func (c check) needsAny(of need) bool { return c.needs&of != 0 }

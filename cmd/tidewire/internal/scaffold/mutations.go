@@ -125,8 +125,8 @@ func (p *Plan) mayGrantAccess(e *Entity, column string) bool {
 // generatesKey reports whether an insert can leave a column of the key to the database. Without
 // RETURNING, only the value of a counter can be read back.
 func (p *Plan) generatesKey(c row.Column) bool {
-	if sqldialect.Of(p.db.Engine).Backticks {
-		return c.Default == "auto_increment"
+	if d := sqldialect.Of(p.db.Engine); d.NoReturning {
+		return c.Default == d.CountedKey
 	}
 	return c.Default != ""
 }

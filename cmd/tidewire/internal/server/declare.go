@@ -71,8 +71,8 @@ func (d Declared) entity(name string) (tidewire.Entity, bool) {
 	return e, found
 }
 
-// Rights returns what the mutations of entities need on their tables in PostgreSQL. A record that
-// is deleted is locked first, which takes UPDATE.
+// Rights returns what the mutations of entities need on their tables, in PostgreSQL or MySQL. A
+// record that is deleted is locked first, which takes UPDATE.
 func (d Declared) Rights() map[row.Name][]string {
 	rights := map[row.Name][]string{}
 	for _, m := range d.plainWrites() {

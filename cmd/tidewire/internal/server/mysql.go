@@ -30,5 +30,17 @@ func openMySQL(ctx context.Context, url string, cfg config.Config, inspect bool,
 	case err != nil:
 		return nil, nil, fmt.Errorf("%w: database: %w", ErrMySQLUnreachable, err)
 	}
+	if !inspect && cfg.WritesDatabase() {
+		for _, f := range db.CheckWrites(ctx, nil) {
+			if !f.Fatal {
+				continue
+			}
+			db.Close()
+			if f.Code == mysql.CodeUnreachable {
+				return nil, nil, fmt.Errorf("%w: database: %s", ErrMySQLUnreachable, f.Cause)
+			}
+			return nil, nil, config.Errorf("database: %v", f)
+		}
+	}
 	return db, db.Close, nil
 }
