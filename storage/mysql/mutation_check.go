@@ -45,7 +45,7 @@ func (d *Database) checkWrites(ctx context.Context, rights map[row.Name][]string
 			return findings, err
 		}
 		if len(missing) > 0 {
-			cause := fmt.Sprintf("%s may not %s in %s, as mutations do", d.account(ctx), strings.Join(missing, ", "), name.Table)
+			cause := fmt.Sprintf("%s may not %s in %s", d.account(ctx), strings.Join(missing, ", "), name.Table)
 			findings = append(findings, refusal(CodeMutations, cause, "run: "+d.grantSQL(ctx, missing, name.Table)+";"))
 		}
 	}

@@ -77,6 +77,8 @@ type Default struct {
 	Cast string
 	// Convert is the format of an expression as the column stores it, if there is no Cast.
 	Convert string
+	// Declared is the type that a column needs to refer to this one, if its name does not suffice.
+	Declared string
 	// Counter means that the value is the one that [WriteForms.LastKey] returns afterwards.
 	Counter bool
 }

@@ -23,6 +23,11 @@ var mysqlWrites = WriteForms{
 	LastKey:            "LAST_INSERT_ID()",
 	NoSelfReference:    true,
 	NoTransactionLocks: true,
+	ReferencesLock:     true,
+	NoPartialIndexes:   true,
+	KeyText:            "varchar(191)",
+	LargeBinaries:      []string{"longblob", "mediumblob"},
+	Now:                "now(6)",
 	DefaultRow:         " () VALUES ()",
 	AsDecimal:          "CAST(%s AS DECIMAL(65, 30))",
 	WriteClock:         "SELECT " + MySQLClock,
@@ -54,14 +59,16 @@ func (mysqlCatalog) Triggers(ctx context.Context, s Selector, table row.Name) ([
 
 // mysqlColumn is a row of information_schema.columns.
 type mysqlColumn struct {
-	Name, Type, Charset, Collation string
-	Precision, Scale, Fraction     int
-	Default                        *string
-	Extra, Generation              string
-	Version                        string // of the server
+	Name, Type, Declared       string
+	Charset, Collation         string
+	Precision, Scale, Fraction int
+	Default                    *string
+	Extra, Generation          string
+	Version                    string // of the server
 }
 
 const mysqlColumns = `SELECT CAST(json_object('Name', column_name, 'Type', CAST(data_type AS CHAR), 'Charset', character_set_name,
+		'Declared', CAST(column_type AS CHAR),
 		'Collation', collation_name, 'Precision', numeric_precision, 'Scale', numeric_scale, 'Fraction', datetime_precision,
 		'Default', CAST(column_default AS CHAR), 'Extra', extra, 'Generation', CAST(generation_expression AS CHAR),
 		'Version', version()) AS CHAR)
@@ -79,7 +86,10 @@ func (mysqlCatalog) Defaults(ctx context.Context, s Selector, t *row.Table) ([]D
 }
 
 func (c mysqlColumn) origin(t row.Type) Default {
-	d := Default{Convert: c.conversion()}
+	d := Default{Convert: c.conversion(), Declared: c.Declared}
+	if c.Collation != "" {
+		d.Declared += " COLLATE " + c.Collation
+	}
 	isMariaDB := strings.Contains(c.Version, "MariaDB")
 	switch {
 	case strings.Contains(c.Extra, "auto_increment"):

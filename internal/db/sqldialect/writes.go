@@ -12,6 +12,16 @@ type WriteForms struct {
 	// NoTransactionLocks means that no lock on a name ends with the transaction, so that SQL alone
 	// cannot make writes take turns.
 	NoTransactionLocks bool
+	// ReferencesLock means that the insert of a row keeps its parent from being updated.
+	ReferencesLock bool
+	// NoPartialIndexes means that an index has all rows of its table.
+	NoPartialIndexes bool
+	// KeyText is the type for a short text that an index can hold, if that is not text.
+	KeyText string
+	// LargeBinaries are the types that can hold megabytes. Nil means that all binary types can.
+	LargeBinaries []string
+	// Now is the present time with its fraction, if now() has none.
+	Now string
 	// DefaultRow follows the table of an INSERT that sets no column.
 	DefaultRow string
 	// AsDecimal is the format of a decimal parameter, if arithmetic would take it for a float.

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -41,14 +42,16 @@ func FindConflicts(engine row.Engine, earlier []Declared, d Declared) (found []f
 	for _, name := range d.unstored() {
 		add(fmt.Sprintf("{%s} is not in the primary key of entity %q, so names that differ only in it are one document", name, d.Row.Entity),
 			fmt.Sprintf("remove {%[1]s} from the pattern, which keeps all that is stored; or, for several documents in a row, run %[2]s and set columns: {%[1]s: %[1]s}, "+
-				"after which the stored document is the one whose {%[1]s} is main", name, addColumnDDL(row.ParseName(engine, d.Updates), name)))
+				"after which the stored document is the one whose {%[1]s} is main", name, addColumnDDL(engine, row.ParseName(engine, d.Updates), name)))
 	}
 	return found
 }
 
 // addColumnDDL returns the statement that gives a table a mapped column and keeps its rows.
-func addColumnDDL(table row.Name, column string) string {
-	return fmt.Sprintf("ALTER TABLE %s ADD COLUMN %s text NOT NULL DEFAULT 'main';", sqltext.QuoteTable(table), sqltext.Quote(column))
+func addColumnDDL(engine row.Engine, table row.Name, column string) string {
+	const format = "ALTER TABLE %s ADD COLUMN %s %s NOT NULL DEFAULT 'main';"
+	dialect := sqldialect.Of(engine)
+	return dialect.ForUsers(fmt.Sprintf(format, sqltext.QuoteTable(table), sqltext.Quote(column), cmp.Or(dialect.KeyText, "text")))
 }
 
 func sameTable(engine row.Engine, a, b string) bool {

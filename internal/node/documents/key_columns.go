@@ -1,6 +1,8 @@
 package documents
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
@@ -15,24 +17,32 @@ type keyColumn struct {
 	// inBytes is SQL that follows the name and compares its bytes. It is empty unless the column
 	// could take the values of two documents for equal.
 	inBytes string
+	// asBytes is the whole expression for those bytes, where every text needs one.
+	asBytes string
 }
 
-func (c keyColumn) exact() string { return sqltext.Quote(c.name) + c.inBytes }
+func newKeyColumn(table *row.Table, name, inBytes string) keyColumn {
+	c := keyColumn{name: name, inBytes: inBytes}
+	dialect := sqldialect.Of(table.Engine)
+	if i := table.Column(name); i >= 0 && dialect.LooseText && table.Columns[i].Type.Kind == row.Text {
+		c.asBytes = dialect.Exact(table.Columns[i].Type, sqltext.Quote(name))
+	}
+	return c
+}
+
+func (c keyColumn) exact() string { return cmp.Or(c.asBytes, sqltext.Quote(c.name)+c.inBytes) }
 
 // operands returns the column under its own collation, which its index has, and then in bytes if
 // that differs.
 func (c keyColumn) operands() []string {
 	quoted := sqltext.Quote(c.name)
-	if c.inBytes == "" {
-		return []string{quoted}
-	}
-	return []string{quoted, quoted + c.inBytes}
+	return slices.Compact([]string{quoted, c.exact()})
 }
 
 // entityColumns returns those of [Tables.EntityKey].
 func (t Tables) entityColumns() (columns []keyColumn) {
 	for _, i := range t.Entity.Key {
-		columns = append(columns, keyColumn{t.Entity.Columns[i].Name, exactkey.Of(t.Entity).Collate(i)})
+		columns = append(columns, newKeyColumn(t.Entity, t.Entity.Columns[i].Name, exactkey.Of(t.Entity).Collate(i)))
 	}
 	return columns
 }
@@ -40,7 +50,7 @@ func (t Tables) entityColumns() (columns []keyColumn) {
 // referenceColumns returns those of [Tables.Reference].
 func (t Tables) referenceColumns() (columns []keyColumn) {
 	for i, name := range t.Reference {
-		columns = append(columns, keyColumn{name, t.referenceInBytes(name, t.Entity.Key[i])})
+		columns = append(columns, newKeyColumn(t.Updates, name, t.referenceInBytes(name, t.Entity.Key[i])))
 	}
 	return columns
 }
@@ -49,7 +59,7 @@ func (t Tables) referenceColumns() (columns []keyColumn) {
 func (t Tables) identityColumns() []keyColumn {
 	columns := t.referenceColumns()
 	for _, name := range t.Mapped {
-		columns = append(columns, keyColumn{name: name})
+		columns = append(columns, newKeyColumn(t.Updates, name, ""))
 	}
 	return columns
 }
@@ -81,6 +91,7 @@ func (t Tables) referenceInBytes(name string, target int) string {
 		if own.Collation != row.C && !comparesLikeKey {
 			return " COLLATE BINARY"
 		}
+	case row.MySQL: // A foreign key has the collation of its target.
 	default:
 		panic(sqldialect.Unknown(own.Engine))
 	}

@@ -61,7 +61,7 @@ func Describe(catalog query.Catalog, engine row.Engine, o Options) (t Tables, er
 		return t, err
 	}
 	if catalog.ForeignKeys == nil {
-		return t, unfit("documents need a PostgreSQL or SQLite database")
+		return t, unfit("documents need a PostgreSQL, MySQL or SQLite database")
 	}
 	keys, err := catalog.ForeignKeys(t.Updates.Name)
 	if err != nil {
@@ -120,7 +120,11 @@ func (t Tables) findReference(keys []sqlinfo.ForeignKey) ([]string, error) {
 
 func (t Tables) checkColumns() error {
 	u := t.Updates
-	if i := u.Column(dataColumn); i < 0 || u.Columns[i].Type.Kind != row.Bytes {
+	data, large := u.Column(dataColumn), sqldialect.Of(u.Engine).LargeBinaries
+	if large != nil && (data < 0 || !slices.Contains(large, u.Columns[data].Type.Name)) {
+		return unfit("updates: %s needs a column data of the type %s", u.Name, strings.ToUpper(large[0]))
+	}
+	if data < 0 || u.Columns[data].Type.Kind != row.Bytes {
 		return unfit("updates: %s needs a column data of the type bytea or BLOB", u.Name)
 	}
 	if len(u.Key) != 1 || !t.isGenerated(u.Key[0]) || slices.Contains(t.Reference, u.Columns[u.Key[0]].Name) {
@@ -138,7 +142,7 @@ func (t Tables) checkMapped(name string) error {
 	u := t.Updates
 	i := u.Column(name)
 	if i < 0 {
-		return unfit("columns: %s has no column %q; to add it and keep what is stored, run %s", u.Name, name, addColumnDDL(u.Name, name))
+		return unfit("columns: %s has no column %q; to add it and keep what is stored, run %s", u.Name, name, addColumnDDL(u.Engine, u.Name, name))
 	}
 	switch c := u.Columns[i]; {
 	case c.Name == dataColumn || slices.Contains(t.Reference, c.Name) || slices.Contains(u.Key, i) || c.Computed:

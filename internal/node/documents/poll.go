@@ -193,7 +193,7 @@ func (l *layout) readNewRows(ctx context.Context, snapshot feed.Snapshot, change
 // selectSummaries selects a text for each document that changes when a row is added or compacted.
 func (l *layout) selectSummaries(group []*document) feed.Select {
 	id := sqltext.Quote(l.idColumn().Name)
-	summary := "count(*) || ' ' || coalesce(sum(length(data)), 0) || ' ' || coalesce(max(CAST(" + id + " AS text)), '')"
+	summary := "count(*) || ' ' || coalesce(sum(length(data)), 0) || ' ' || coalesce(max(" + id + " || ''), '')"
 	return l.selectEach(group, summary, l.computed("summary", row.Text))
 }
 

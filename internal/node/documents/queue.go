@@ -45,8 +45,8 @@ func QueueDDL(t Tables) (statements []string) {
 	var alter string
 	var addNotified []string
 	switch t.Updates.Engine {
-	case row.PostgreSQL:
-		alter = "ALTER TABLE " + sqltext.QuoteTable(t.Updates.Name)
+	case row.PostgreSQL, row.MySQL:
+		alter = sqldialect.Of(t.Updates.Engine).ForUsers("ALTER TABLE " + sqltext.QuoteTable(t.Updates.Name))
 		addNotified = []string{alter + " ADD COLUMN notified boolean NOT NULL DEFAULT true;", alter + " ALTER COLUMN notified SET DEFAULT false;"}
 	case row.SQLite:
 		table := sqltext.Quote(t.Updates.Name.Table)
@@ -67,7 +67,11 @@ func QueueDDL(t Tables) (statements []string) {
 
 // QueueIndexDDL returns the statement that creates the index by which changed documents are found.
 func QueueIndexDDL(table row.Name, engine row.Engine, identity []string) string {
-	on := sqldialect.Of(engine).IndexOn(table, table.Table+"_changed")
+	dialect := sqldialect.Of(engine)
+	on := dialect.IndexOn(table, table.Table+"_changed")
+	if dialect.NoPartialIndexes {
+		return dialect.ForUsers("CREATE INDEX " + on + " (notified);")
+	}
 	return fmt.Sprintf("CREATE INDEX %s (%s) WHERE NOT notified;", on, quotedList(identity))
 }
 

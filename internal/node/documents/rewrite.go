@@ -31,7 +31,7 @@ func (d *document) rewrite(ctx context.Context, l *layout, sizes []row.Row, deli
 	}
 	defer release()
 	return s.transact(ctx, func(tx write.Tx) error {
-		rows, err := tx.Select(ctx, l.deleteRows(d.key, ids))
+		rows, err := l.deleteRows(ctx, tx, d.key, ids)
 		if err != nil || len(rows) == 0 {
 			return err
 		}

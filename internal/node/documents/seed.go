@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/live/write"
@@ -89,12 +90,15 @@ func (l *layout) lockDocument(ctx context.Context, tx write.Tx, key []row.Value)
 	if sqldialect.Of(l.Updates.Engine).OneWriter {
 		return nil
 	}
+	hash := fnv.New64a()
+	_, _ = hash.Write([]byte("tidewire seed " + sqltext.QuoteTable(l.Updates.Name) + keyText(key))) // never fails
+	if locker, ok := tx.(sqltx.Locker); ok {
+		return locker.Lock(ctx, hash.Sum64())
+	}
 	// At a stricter level, the next statement would not see the row of the seeder that came first.
 	if _, err := tx.Run(ctx, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", nil); err != nil {
 		return err
 	}
-	hash := fnv.New64a()
-	_, _ = hash.Write([]byte("tidewire seed " + sqltext.QuoteTable(l.Updates.Name) + keyText(key))) // never fails
 	_, err := tx.Run(ctx, fmt.Sprintf("SELECT pg_advisory_xact_lock(%d)", hash.Sum64()>>1), nil)
 	return err
 }

@@ -129,18 +129,32 @@ func (l *layout) selectSizes(key []row.Value) feed.Select {
 
 // deleteRows names the document too, because SQLite may have given an id to another one's row. It
 // returns the id and the data, and from a queue also notified, as a number, and the actor.
-func (l *layout) deleteRows(key, ids []row.Value) feed.Select {
+func (l *layout) deleteRows(ctx context.Context, tx write.Tx, key, ids []row.Value) ([]row.Row, error) {
 	id := sqltext.Quote(l.idColumn().Name)
-	s := l.statement("DELETE FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ")
-	s.equals(l.compared, key)
-	s.text(" AND ", id, " IN (")
-	s.values(ids...)
-	s.text(") RETURNING ", id, ", data")
-	if !l.queued {
-		return l.pairs(s, row.Bytes)
+	from := l.statement(" FROM ", sqltext.QuoteTable(l.Updates.Name), " WHERE ")
+	from.equals(l.compared, key)
+	from.text(" AND ", id, " IN (")
+	from.values(ids...)
+	from.text(")")
+	list, columns := id+", data", []row.Column{l.idColumn(), l.computed(dataColumn, row.Bytes)}
+	if l.queued {
+		list += ", CASE WHEN notified THEN 1 ELSE 0 END, actor"
+		columns = append(columns, l.computed(notifiedColumn, row.Int), l.computed(actorColumn, row.Text))
 	}
-	s.text(", CASE WHEN notified THEN 1 ELSE 0 END, actor")
-	return l.selection(s, l.idColumn(), l.computed(dataColumn, row.Bytes), l.computed(notifiedColumn, row.Int), l.computed(actorColumn, row.Text))
+	q, deletion := l.selection(from, columns...), "DELETE"+from.sql.String()
+	dialect := sqldialect.Of(l.Updates.Engine)
+	if !dialect.NoReturning {
+		q.SQL = deletion + " RETURNING " + list
+		return tx.Select(ctx, q)
+	}
+	// The lock makes another node's compaction wait, and then find these rows gone.
+	q.SQL = "SELECT " + list + from.sql.String() + dialect.ForUpdate
+	rows, err := tx.Select(ctx, q)
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+	_, err = tx.Run(ctx, deletion, q.Args)
+	return rows, err
 }
 
 // newRow is an update with the key of its document.

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -139,7 +140,7 @@ func (s *Service) touch(ctx context.Context, d *declaration, writer *sqlrole.Ide
 	l, err := s.layoutOf(ctx, d)
 	if err == nil {
 		ctx, op := s.cfg.Activity.Begin(ctx, activity.Subject{Kind: activity.DocumentSave, Name: d.pattern}, activity.Database)
-		err = s.transact(ctx, func(tx write.Tx) error { return l.touchAs(ctx, tx, writer, edits) })
+		err = s.commitTouch(ctx, l, writer, edits)
 		op.End(err)
 	}
 	_, unassumable := errors.AsType[*sqlrole.Unassumable](err)
@@ -159,6 +160,18 @@ func (s *Service) touch(ctx context.Context, d *declaration, writer *sqlrole.Ide
 	s.log.Warn("the touch column of a document could not be set", fmt.Sprintf("%q: %v", d.pattern, err))
 }
 
+// commitTouch tries a single row several times where the commit of each edit locks it for a moment.
+func (s *Service) commitTouch(ctx context.Context, l *layout, writer *sqlrole.Identity, edits []edit) error {
+	const attempts = 5
+	for attempt := 1; ; attempt++ {
+		err := s.transact(ctx, func(tx write.Tx) error { return l.touchAs(ctx, tx, writer, edits) })
+		mayPass := err != nil && !isRefusal(err) && len(edits) == 1 && sqldialect.Of(l.Entity.Engine).ReferencesLock
+		if !mayPass || attempt == attempts || !backoff.Sleep(ctx, commitInterval/3) {
+			return err
+		}
+	}
+}
+
 // touchAs touches the rows of some edits under an identity, or as Tidewire for nil.
 func (l *layout) touchAs(ctx context.Context, tx write.Tx, writer *sqlrole.Identity, edits []edit) error {
 	if switcher, ok := tx.(sqlrole.Switcher); ok && writer != nil {
@@ -172,26 +185,47 @@ func (l *layout) touchAs(ctx context.Context, tx write.Tx, writer *sqlrole.Ident
 }
 
 func (l *layout) setTouch(ctx context.Context, tx write.Tx, edits []edit) (touched int64, _ error) {
+	dialect := sqldialect.Of(l.Entity.Engine)
 	s := l.statement("UPDATE ", sqltext.QuoteTable(l.Entity.Name), " SET ", sqltext.Quote(l.touch), " = ")
-	if sqldialect.Of(l.Entity.Engine).DynamicTypes {
+	if dialect.DynamicTypes {
 		now, err := storedTime(l.Entity.Columns[l.Entity.Column(l.touch)], time.Now())
 		if err != nil {
 			return 0, err
 		}
 		s.values(now)
 	} else {
-		s.text("now()")
+		s.text(cmp.Or(dialect.Now, "now()"))
 	}
+	if !dialect.NoSelfReference {
+		s.text(" WHERE (", exactList(l.entityColumns()), ") IN (")
+		l.lockEdited(s, edits)
+		s.text(")")
+		return tx.Run(ctx, s.sql.String(), s.args)
+	}
+	lock := l.statement()
+	l.lockEdited(lock, edits)
+	if _, err := tx.Run(ctx, lock.sql.String(), lock.args); err != nil {
+		return 0, err
+	}
+	l.whereEdited(s, edits)
+	return tx.Run(ctx, s.sql.String(), s.args)
+}
+
+// lockEdited writes a query that locks the rows of some edits or fails. Waiting for one row while
+// holding others could deadlock the application.
+func (l *layout) lockEdited(s *statement, edits []edit) {
+	s.text("SELECT ", exactList(l.entityColumns()), " FROM ", sqltext.QuoteTable(l.Entity.Name))
+	l.whereEdited(s, edits)
+	s.text(sqldialect.Of(l.Entity.Engine).ForUpdateNoWait)
+}
+
+func (l *layout) whereEdited(s *statement, edits []edit) {
 	columns := l.entityColumns()
-	key := exactList(columns)
-	s.text(" WHERE (", key, ") IN (SELECT ", key, " FROM ", sqltext.QuoteTable(l.Entity.Name), " WHERE ")
+	s.text(" WHERE ")
 	for i, e := range edits {
 		s.separate(i, " OR ")
 		s.equals(columns, e.key)
 	}
-	// Waiting for one row while holding others could deadlock the application.
-	s.text(sqldialect.Of(l.Entity.Engine).ForUpdateNoWait, ")")
-	return tx.Run(ctx, s.sql.String(), s.args)
 }
 
 // storedTime returns a time as $now would store it in a column of SQLite.

@@ -23,6 +23,8 @@ type site struct {
 	t          *testing.T
 	db         feed.Database
 	isPostgres bool
+	isMySQL    bool
+	open       func() feed.Database // as another node does
 	// run executes SQL as the application, and returns the first column of its rows as text.
 	run     func(sql string) []string
 	log     testenv.Buffer
@@ -31,7 +33,20 @@ type site struct {
 
 func newSite(t *testing.T, db *app.Database) *site {
 	s := &site{t: t, db: db.Open(app.OpenOptions{}), isPostgres: db.Kind == app.Postgres, run: db.Column}
-	s.run(`CREATE TABLE pages (id integer PRIMARY KEY, edited_at timestamp)`)
+	s.open = func() feed.Database { return db.Open(app.OpenOptions{}) }
+	key := "integer PRIMARY KEY"
+	if db.Kind == app.MySQL {
+		s.isMySQL = true
+		key = "integer AUTO_INCREMENT PRIMARY KEY"
+		s.run = func(sql string) []string {
+			if strings.HasPrefix(sql, "SELECT") {
+				return db.Column(sql)
+			}
+			db.Exec(sql) // It translates the types and the foreign keys.
+			return nil
+		}
+	}
+	s.run(`CREATE TABLE pages (id ` + key + `, edited_at timestamp)`)
 	s.run(`CREATE TABLE members (page_id integer, user_id text, role text, PRIMARY KEY (page_id, user_id))`)
 	s.run(`INSERT INTO pages (id) VALUES (1)`)
 	s.run(`INSERT INTO members VALUES (1, 'ann', 'editor'), (1, 'bob', 'reader')`)
@@ -48,6 +63,9 @@ func (s *site) createUpdates(name, columns string) {
 	key, binary := "integer PRIMARY KEY", "BLOB"
 	if s.isPostgres {
 		key, binary = "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", "bytea"
+	}
+	if s.isMySQL {
+		key, binary = "bigint AUTO_INCREMENT PRIMARY KEY", "LONGBLOB"
 	}
 	s.run(fmt.Sprintf("CREATE TABLE %s (id %s, data %s NOT NULL, %s)", name, key, binary, columns))
 }
@@ -223,7 +241,10 @@ func TestAMappedColumnGivesARowSeveralDocuments(t *testing.T) {
 		n := s.start(declarations{"page.{id}.{part}": parts})
 		before := n.dial("ann", "page.1.any")
 		before.wantContent("STORED")
-		const migration = `ADD COLUMN "part" text NOT NULL DEFAULT 'main'`
+		migration := `ADD COLUMN "part" text NOT NULL DEFAULT 'main'`
+		if s.isMySQL {
+			migration = "ADD COLUMN `part` varchar(191) NOT NULL DEFAULT 'main'"
+		}
 		n.wantAnswer("/v1/findings", "DOCUMENT_SHARED", strings.ReplaceAll(migration, `"`, `\"`))
 
 		s.run(`ALTER TABLE edits ` + migration)
@@ -284,6 +305,9 @@ func TestColumnsThatCannotTellDocumentsApartAreRejected(t *testing.T) {
 		loose := "text COLLATE NOCASE"
 		if s.isPostgres {
 			loose = "char(8)"
+		}
+		if s.isMySQL { // Its texts are all compared by their bytes.
+			loose = "set('a')"
 		}
 		s.createUpdates("edits", pageReference+", optional text, loose "+loose+" NOT NULL DEFAULT '', exact varchar(8) NOT NULL DEFAULT ''")
 		parts := documentOf("page", "")

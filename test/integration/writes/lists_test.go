@@ -39,10 +39,9 @@ func (w *world) addCards(n int) {
 	if w.kind == onMySQL { // It has no partial indexes.
 		index = ""
 	}
-	w.exec(fmt.Sprintf(`CREATE TABLE cards (id INTEGER PRIMARY KEY, owner TEXT NOT NULL DEFAULT 'ann', name TEXT, secret TEXT,
-			stock INTEGER NOT NULL DEFAULT 10 CHECK (stock >= 0), frozen INTEGER NOT NULL DEFAULT 0, trashed BIGINT, body TEXT);
-		%s
-		WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO cards (id) SELECT i FROM n`, index, n))
+	cards := fmt.Sprintf("WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) INSERT INTO cards (id) SELECT i FROM n", n)
+	w.exec(`CREATE TABLE cards (id INTEGER PRIMARY KEY, owner TEXT NOT NULL DEFAULT 'ann', name TEXT, secret TEXT,
+			stock INTEGER NOT NULL DEFAULT 10 CHECK (stock >= 0), frozen INTEGER NOT NULL DEFAULT 0, trashed BIGINT, body TEXT);` + index + cards)
 	card := tidewire.Entity{
 		Name: "card", From: "cards", Visible: "owner = $actor.id AND trashed IS NULL", Insert: "frozen = 0", Write: "frozen = 0",
 		Writable: []string{"owner", "name", "stock", "frozen", "trashed", "body"}, Columns: []string{"owner", "name", "stock", "frozen", "body"},

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/db/outbox"
 	"github.com/tidewire/tidewire/internal/testenv/app"
+	"github.com/tidewire/tidewire/storage/mysql"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
@@ -58,6 +59,10 @@ func TestAFormerSenderCannotLoseAnEvent(t *testing.T) {
 		uninstall := func() error {
 			if file, ok := w.db.(*sqlite.Database); ok {
 				return file.Uninstall(t.Context())
+			}
+			if server, ok := w.db.(*mysql.Database); ok {
+				_, err := server.Uninstall(t.Context())
+				return err
 			}
 			_, _, err := w.db.(*postgres.Database).Uninstall(t.Context(), false)
 			return err

@@ -103,7 +103,9 @@ func (x *examination) documentIndexes(ctx context.Context, subject declaration, 
 			fmt.Sprintf("%s: opening a document reads all of %s", subject, name),
 			indexDDL(name, engine, t.Identity()))
 	}
-	findsChanged := func(i sqlinfo.Index) bool { return i.Partial && !i.Invalid }
+	findsChanged := func(i sqlinfo.Index) bool {
+		return i.Partial && !i.Invalid || sqldialect.Of(engine).NoPartialIndexes && i.Columns[0].Name == "notified"
+	}
 	if doc.Options().Notifies() && !slices.ContainsFunc(indexes, findsChanged) {
 		x.warn("DOCUMENT_WITHOUT_INDEX", subject.name,
 			fmt.Sprintf("%s: the changed webhook reads all of %s each second", subject, name),

@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/storage/mysql"
 )
 
 func (x *examination) documentNames(ctx context.Context) {
@@ -41,9 +43,21 @@ func (x *examination) documents(ctx context.Context) {
 			name := row.ParseName(x.db.Engine(), doc.Updates)
 			x.hint("DOCUMENT_TABLE", subject.name,
 				fmt.Sprintf("%s needs a table like this:", subject),
-				finding.Script(updatesDDL(name, tables.Entity, doc.Options(), isSupabase(ctx, x.db))))
+				finding.Script(updatesDDL(name, x.withDeclaredTypes(ctx, tables.Entity), doc.Options(), isSupabase(ctx, x.db))))
 		}
 	}
+}
+
+// withDeclaredTypes returns a table whose types have the names that a foreign key must repeat. If
+// the catalog cannot be read, they lack their lengths and collations.
+func (x *examination) withDeclaredTypes(ctx context.Context, t *row.Table) *row.Table {
+	declared := *t
+	declared.Columns = slices.Clone(t.Columns)
+	defaults, _ := sqldialect.Of(t.Engine).Defaults(ctx, sqldialect.Latest{DB: x.db}, t)
+	for i, d := range defaults {
+		declared.Columns[i].Type.Name = cmp.Or(d.Declared, t.Columns[i].Type.Name)
+	}
+	return &declared
 }
 
 func quoteAll(names []string) string {
@@ -55,7 +69,7 @@ func quoteAll(names []string) string {
 }
 
 func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase bool) []string {
-	mapped := o.MappedColumns()
+	mapped, dialect := o.MappedColumns(), sqldialect.Of(entity.Engine)
 	table, target := sqltext.QuoteTable(name), sqltext.QuoteTable(entity.Name)
 	var id, binary string
 	needsCascade := false
@@ -66,6 +80,8 @@ func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase 
 		table, target = sqltext.Quote(name.Table), sqltext.Quote(entity.Name.Table)
 		id, binary = "INTEGER PRIMARY KEY", "BLOB"
 		needsCascade = true
+	case row.MySQL:
+		id, binary = "bigint AUTO_INCREMENT PRIMARY KEY", "LONGBLOB"
 	default:
 		panic(sqldialect.Unknown(entity.Engine))
 	}
@@ -81,7 +97,7 @@ func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase 
 		lines = append(lines, fmt.Sprintf("  %s %s NOT NULL,", sqltext.Quote(column), c.Type.Name))
 	}
 	for _, column := range mapped {
-		lines = append(lines, fmt.Sprintf("  %s text NOT NULL,", sqltext.Quote(column)))
+		lines = append(lines, fmt.Sprintf("  %s %s NOT NULL,", sqltext.Quote(column), cmp.Or(dialect.KeyText, "text")))
 	}
 	if o.Notifies() {
 		lines = append(lines, "  actor text,", "  notified boolean NOT NULL DEFAULT false,")
@@ -102,6 +118,9 @@ func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase 
 	}
 	if supabase {
 		lines = append(lines, enableRowSecurity(name))
+	}
+	for i, line := range lines {
+		lines[i] = dialect.ForUsers(line)
 	}
 	return lines
 }
@@ -144,7 +163,8 @@ func (x *examination) documentCascade(ctx context.Context, db feed.Database, sub
 }
 
 func indexDDL(name row.Name, engine row.Engine, columns []string) string {
-	return fmt.Sprintf("CREATE INDEX %s (%s);", sqldialect.Of(engine).IndexOn(name, name.Table+"_document"), quoteAll(columns))
+	dialect := sqldialect.Of(engine)
+	return dialect.ForUsers(fmt.Sprintf("CREATE INDEX %s (%s);", dialect.IndexOn(name, name.Table+"_document"), quoteAll(columns)))
 }
 
 func enableRowSecurity(name row.Name) string {
@@ -182,6 +202,9 @@ func (x *examination) updatesTable(ctx context.Context, db feed.Database, subjec
 	case row.PostgreSQL:
 	case row.SQLite:
 		return x.documentCascade(ctx, db, subject, t)
+	case row.MySQL:
+		x.documentGrantsInMySQL(ctx, subject, doc, t)
+		return nil
 	default:
 		return sqldialect.Unknown(db.Engine())
 	}
@@ -231,6 +254,23 @@ func (x *examination) documentGrants(ctx context.Context, db feed.Database, subj
 		}
 	}
 	return nil
+}
+
+func (x *examination) documentGrantsInMySQL(ctx context.Context, subject declaration, doc config.Document, t documents.Tables) {
+	db, ok := feed.As[*mysql.Database](x.db)
+	if !ok {
+		return
+	}
+	rights := map[row.Name][]string{t.Updates.Name: {"INSERT", "DELETE"}}
+	if doc.Touch != "" {
+		rights[t.Entity.Name] = []string{"UPDATE"}
+	}
+	ofKeys := db.CheckWrites(ctx, nil) // Documents keep no idempotency keys.
+	for _, f := range db.CheckWrites(ctx, rights) {
+		if !slices.Contains(ofKeys, f) {
+			x.fail("DOCUMENT_GRANT_MISSING", subject.name, fmt.Sprintf("%s: %s", subject, f.Cause), f.Fix)
+		}
+	}
 }
 
 // exposedUpdates warns of the declarations that let clients read the table itself.
