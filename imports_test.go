@@ -147,14 +147,16 @@ var pure = []string{"internal/db/sqltext", "internal/db/sqldialect", "internal/d
 
 // drivers are known to cmd/tidewire, and to the packages that are about them.
 var drivers = map[string][]string{
-	"github.com/alecthomas/kong":    nil,
-	"github.com/KimMachineGun":      nil,
-	"github.com/knadh/koanf":        {"cmd/tidewire/internal/config"},
-	"cel.dev/cel-go":                {"cmd/tidewire/internal/celrules", "cmd/tidewire/internal/server"},
-	"github.com/ncruces/go-sqlite3": {"storage/sqlite", "cmd/tidewire/internal/testdb"},
-	"github.com/jackc/pgx":          {"storage/postgres", "storage/postgres/pglog", "storage/postgres/internal/connpool", "cmd/tidewire/internal/config", "cmd/tidewire/internal/checks", "cmd/tidewire/internal/typegen", "cmd/tidewire/internal/testdb"},
-	"github.com/redis/rueidis":      {"storage/redis", "ws/redisbridge"},
-	"github.com/nats-io/nats.go":    {"storage/nats", "ws/natsbridge"},
+	"github.com/alecthomas/kong":       nil,
+	"github.com/KimMachineGun":         nil,
+	"github.com/knadh/koanf":           {"cmd/tidewire/internal/config"},
+	"cel.dev/cel-go":                   {"cmd/tidewire/internal/celrules", "cmd/tidewire/internal/server"},
+	"github.com/ncruces/go-sqlite3":    {"storage/sqlite", "cmd/tidewire/internal/testdb"},
+	"github.com/jackc/pgx":             {"storage/postgres", "storage/postgres/pglog", "storage/postgres/internal/connpool", "cmd/tidewire/internal/config", "cmd/tidewire/internal/checks", "cmd/tidewire/internal/typegen", "cmd/tidewire/internal/testdb"},
+	"github.com/go-sql-driver/mysql":   {"storage/mysql", "cmd/tidewire/internal/testdb"},
+	"github.com/go-mysql-org/go-mysql": {"storage/mysql"},
+	"github.com/redis/rueidis":         {"storage/redis", "ws/redisbridge"},
+	"github.com/nats-io/nats.go":       {"storage/nats", "ws/natsbridge"},
 }
 
 // goFiles returns the Go files of the product and its tests.

@@ -89,7 +89,8 @@ func TestOtherTablesDoNotDisturbTheFeed(t *testing.T) {
 	m.expect(0)
 }
 
-// The decoder may be anywhere when a table is added, and its description must not be used too early.
+// The decoder may be anywhere when a table is added, and its description must not be used too
+// early.
 func TestTablesCanBeAddedUnderLoad(t *testing.T) {
 	t.Parallel()
 	db, adapter := newSchema(t, items+"CREATE TABLE first (id int PRIMARY KEY)")

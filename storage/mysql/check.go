@@ -136,7 +136,8 @@ func gtidFix(mode string) string {
 	return fix
 }
 
-// omits reports whether the lists of binlog_do_db and binlog_ignore_db keep a database from the log.
+// omits reports whether the lists of binlog_do_db and binlog_ignore_db keep a database from the
+// log.
 func (s *server) omits(database, included, ignored string) bool {
 	lists := func(list string) bool { return slices.Contains(strings.Split(s.fold(list), ","), s.fold(database)) }
 	if included != "" {

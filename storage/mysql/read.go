@@ -105,8 +105,8 @@ const beginSnapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
 // queries see them. It gives 1 if that takes over a second.
 const awaitCommits = "SELECT WAIT_FOR_EXECUTED_GTID_SET(regexp_replace(@@global.gtid_owned, '#[0-9]+', ''), 1)"
 
-// takeSnapshot begins a snapshot, in one round trip. It moves the start of a window to a place up to
-// which the snapshot includes all transactions, and returns one after which it includes none.
+// takeSnapshot begins a snapshot, in one round trip. It moves the start of a window to a place up
+// to which the snapshot includes all transactions, and returns one after which it includes none.
 func (s *stream) takeSnapshot(ctx context.Context, c *conn, w *window) (upper place, err error) {
 	server := s.d.server.Load()
 	findLower := server.statusSQL() + "; " + awaitCommits

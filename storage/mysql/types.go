@@ -33,7 +33,8 @@ func typeOf(kind, declared string) row.Type {
 		t.Bits = 64
 	case "decimal":
 		t.Kind = row.Numeric
-	// MariaDB sorts a UUID by its parts in reverse, which only the database knows, as with a locale.
+	// MariaDB sorts a UUID by its parts in reverse, which only the database knows, as with a
+	// locale.
 	case "char", "varchar", "tinytext", "text", "mediumtext", "longtext", "uuid":
 		t.Kind = row.Text
 		t.Collation = row.Locale
