@@ -100,8 +100,7 @@ func TestOnMySQLOneDeleteTakesEverythingFromAUser(t *testing.T) {
 
 	db.Exec("DELETE FROM members WHERE user_id = 'bob-1'")
 	must(reply.Write("secret"))
-	ann := app.Connect(t, client.Options{URL: node.URL, Token: token("ann-1")})
-	_, err = ann.Publish(ctx, "chat.1", "secret", client.PublishOptions{})
+	_, err = node.Publish(ctx, "chat.1", "secret", tidewire.PublishOptions{})
 	must(err)
 
 	testenv.Eventually(t, "Bob has no tasks", func() bool { return len(tasks.Rows()) == 0 })
