@@ -10,7 +10,9 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/write"
 )
@@ -239,5 +241,21 @@ func TestOnMySQLResponsesShowOnlyWhatTheUserCanQuery(t *testing.T) {
 	response := w.post("ann", give, "", string(must(json.Marshal(object{"input": object{"ids": numbers(1, 40)}}))))
 	if n := strings.Count(response, salary); n != 40 {
 		t.Errorf("the response has %d salaries, want 40: %.300s", n, response)
+	}
+}
+
+// Without the feed, a plan would outlast a migration by up to a minute.
+func TestOnMySQLAWriteFollowsAMigrationInTheLog(t *testing.T) {
+	w := mysqlWorld(t, "")
+	server := app.Serve(t, w.node, "")
+	tags := must(app.Connect(t, client.Options{URL: server.URL}).Query("tag", nil, client.QueryOptions{}))
+	add := w.declare(tidewire.Write{Entity: "tag", Insert: object{"name": "a"}})
+	w.wantVerdict("ann", add, nil, "ok")
+	testenv.Eventually(t, "the first tag", func() bool { return len(tags.Rows()) == 1 })
+	w.wantVerdict("ann", add, nil, "ok")
+	w.exec("ALTER TABLE tags ADD color varchar(9) DEFAULT 'red' AFTER id")
+	testenv.Eventually(t, "the new column", func() bool { return strings.Contains(string(must(json.Marshal(tags.Rows()))), "red") })
+	if r := w.wantVerdict("ann", add, nil, "ok"); r.Row["color"] != "red" {
+		t.Errorf("the new row is %v, want it with the new column", r.Row)
 	}
 }
