@@ -43,3 +43,4 @@ nfpms:
       - {src: packaging/linux/tidewire.env, dst: /etc/tidewire/tidewire.env, type: config|noreplace, file_info: {mode: 0600}}
       - {src: examples/tidewire.yaml, dst: /usr/share/doc/tidewire/tidewire.yaml}
       - {src: LICENSE, dst: /usr/share/doc/tidewire/copyright}
+      - {src: README.md, dst: /usr/share/doc/tidewire/README.md}
