@@ -119,7 +119,7 @@ func (s *statement) paramOf(t syntax.Token) *sqlParam {
 // analyze asks the database about fragments that are text or parameters.
 func (s *statement) analyze(sql []any) (*sqlinfo.Select, error) {
 	if s.catalog.Analyze == nil {
-		return nil, errors.New("sql needs a PostgreSQL or SQLite database")
+		return nil, errors.New("sql needs a PostgreSQL or SQLite database: use from, with include or values")
 	}
 	var text strings.Builder
 	for _, part := range sql {

@@ -25,6 +25,9 @@ func typeOf(kind, declared string) row.Type {
 			t.Kind = row.Bool
 			t.Bits = 0
 		}
+		if declared == "tinyint(1)" {
+			t.Name = "boolean" // MySQL's other name for it says what clients must send.
+		}
 	case "float":
 		t.Kind = row.Float
 		t.Bits = 32

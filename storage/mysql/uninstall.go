@@ -31,7 +31,11 @@ func (d *Database) Uninstall(ctx context.Context) (ran []string, err error) {
 	}
 	for _, table := range tables {
 		drop := "DROP TABLE " + backticked(table)
-		if _, err := d.pool.ExecContext(ctx, drop); err != nil {
+		_, err := d.pool.ExecContext(ctx, drop)
+		if number(err) == errTableDenied {
+			return ran, fmt.Errorf("mysql: uninstall: %w; connect as an administrator, or run: %s;", err, d.grantSQL(ctx, []string{"DROP"}, table))
+		}
+		if err != nil {
 			return ran, fmt.Errorf("mysql: uninstall: %w", err)
 		}
 		ran = append(ran, drop)

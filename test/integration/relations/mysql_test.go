@@ -214,6 +214,11 @@ func TestMySQLRefusesWhatItLacks(t *testing.T) {
 		{where("meta = '{}'"), "a comparison of JSON needs PostgreSQL or SQLite"},
 		{where("'a' = ANY (meta)"), "use a generated column"},
 		{where("name > $now"), "a time in the text column name needs PostgreSQL or SQLite"},
+		{where("date(name) = 'a'"), `function "date" is not supported: use a generated column, $now, a declared rule, or lower, upper, coalesce or contains`},
+		{where("`name` = 'a'"), "quote a name with double quotes"},
+		{where("CAST(name AS SIGNED) = 7"), "or use a generated column"},
+		{where("name > NOW() - INTERVAL 7 DAY"), "write $now - interval '7 days'"},
+		{query.Definition{From: "things", Values: map[string]string{"a": "avg(n)"}}, "min or max of a column; divide a sum by a count for an average"},
 		{where("name = n"), "column name is text and n is int"},
 	} {
 		if _, err := e.try(c.def, ""); err == nil || !strings.Contains(err.Error(), c.want) {
