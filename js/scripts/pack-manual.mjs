@@ -4,7 +4,8 @@ import { collect, INDEX, listedPages, mapLinks, writeAll } from './manual.mjs'
 
 const FOLDER = 'dist/manual'
 
-const files = collect(listedPages())
+// The security guide sends reviewers to the specification of access.
+const files = collect([...listedPages(), 'spec/access.md'])
 rmSync(FOLDER, { recursive: true, force: true })
 writeAll(FOLDER, files)
 const atTheTop = (page) => mapLinks(page, files.get(page), (path, anchor) => `${FOLDER}/${path}${anchor}`)

@@ -49,3 +49,7 @@ it('its SKILL.md names itself, and links into the packed manual', () => {
   expect(read(skill)).toMatch(/^---\nname: tidewire\ndescription: /)
   expect(relativeLinks(skill)).toContain('dist/manual/docs/guides/security.md')
 })
+
+it('its security guide leads to the specification of access inside the package', () => {
+  expect(relativeLinks(join(installed, 'dist/manual/docs/guides/security.md'))).toContain('../../spec/access.md')
+})
