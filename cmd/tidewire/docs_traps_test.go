@@ -140,6 +140,26 @@ func TestEachTrapOfTheSecurityGuideNamesItsFinding(t *testing.T) {
 	})
 }
 
+// A backend renders Ann's page. Its key gets the rows that the guard denies her, and the route
+// does not take her token instead, so the backend has to authorize the request itself.
+func TestServerRenderingCannotAskAGuard(t *testing.T) {
+	t.Parallel()
+	bed := newWriteBed(t, "sqlite", trapsSchema+"; INSERT INTO staff (id, org, salary) VALUES (1, 'acme', 90)")
+	s := serve(t, bed.config+traps["A backend key skips the guards"][0].yaml, nil)
+	ann := token(t, "ann", map[string]any{"org": "acme"})
+	if rows, err := queryOnce(t, s, "payroll", ann); err == nil || !strings.Contains(err.Error(), "TOPIC_FORBIDDEN") {
+		t.Errorf("Ann's own connection got %q, %v; want TOPIC_FORBIDDEN", rows, err)
+	}
+	if code, body := readQuery(t, s, "payroll", "{}", `{"id":"ann","claims":{"org":"acme"}}`); !strings.Contains(body, `"salary":90`) {
+		t.Errorf("a read with the key = %d %s, want the salary", code, body)
+	}
+	if code, body := callAPI(t, "GET", s.url+"/v1/queries/payroll", ann, "", ""); code != 401 || !strings.Contains(body, "API_KEY_REQUIRED") {
+		t.Errorf("a read with her token = %d %s, want 401 API_KEY_REQUIRED", code, body)
+	}
+	guide := strings.Join(strings.Fields(fileText("../../docs/guides/security.md")), " ")
+	wantInText(t, guide, "authorize the request in your backend")
+}
+
 // Only the foreign keys show these slips. A configuration with one still starts.
 func TestSlipsOfAMembershipRuleFailTheStrictDoctor(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, engine string) {

@@ -1,8 +1,10 @@
 // The rules that the guides print show and allow what their text says.
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import * as Y from 'yjs'
+import { local } from '../src/local/index.js'
 import { createBackend } from '../src/server.js'
 import type { TestServerOptions } from '../src/testing/node.js'
+import { startGeneratedApp } from './generated-app.js'
 import { startPostgres } from './postgres.js'
 import { joinConfigs, query, runPrinted, servePrinted, write } from './printed.js'
 import { documented } from './site.js'
@@ -96,6 +98,43 @@ it('the membership rule governs channels, streams, includes and totals', async (
   expect(await bob.read(query('load'))).toMatchObject([{ points: 3 }, { points: 2 }])
   expect(await bob.read(query('leaders', { project: 7 }))).toMatchObject([{ name: 'Ann' }, { name: 'Bob' }])
   expect(await bob.read(query('leaders', { project: 8 }))).toEqual([])
+})
+
+it.each([
+  { instant: true, whilePending: 3 },
+  { instant: false, whilePending: 2 },
+])('a total counts a pending write only with instant: $instant', async ({ instant, whilePending }) => {
+  const add = `mutations:
+  - {name: addTask, entity: task, insert: {project_id: $project_id, title: $title}, guard: authenticated}`
+  const yaml = joinConfigs(guide('permissions', 'rules:'), guide('sql', 'name: total'), add)
+  const { app, definitions } = await startGeneratedApp(PROJECTS, yaml)
+  onTestFinished(app.close)
+  const { total, addTask } = await import(definitions)
+  const bob = app.as('bob', { local: local({ instant, storage: new Map<string, string>() }) })
+  const counted = bob.query(total({ project: 7 }))
+  counted.subscribe(() => {})
+  await expect.poll(() => counted.getSnapshot().rows).toMatchObject([{ tasks: 2 }])
+
+  const added = bob.mutate(addTask({ id: local.temporary(), project_id: 7, title: 'd' }))
+  expect(counted.getSnapshot().rows).toMatchObject([{ tasks: whilePending }])
+  await added.settled
+  await expect.poll(() => counted.getSnapshot().rows).toMatchObject([{ tasks: 3 }])
+})
+
+it('on SQLite, a filter ignores the case of ASCII letters only', async () => {
+  const app = await serve(
+    [guide('filters', 'name: issues\n')],
+    `CREATE TABLE issues (id INTEGER PRIMARY KEY, org TEXT, project_id INTEGER, state TEXT, priority INTEGER,
+      assignee_id TEXT, due DATE, title TEXT, created DATETIME);
+    CREATE TABLE labels (id INTEGER PRIMARY KEY, org TEXT);
+    CREATE TABLE issue_labels (issue_id INTEGER, label_id INTEGER, PRIMARY KEY (issue_id, label_id));
+    INSERT INTO issues (id, org, project_id, title) VALUES (1, 'acme', 7, 'Änderung am Login')`,
+  )
+  const ann = app.as(ofAcme)
+  const find = (contains: string) => ann.read(query('issues', { project: 7, filter: { title: { contains } } }))
+  expect(await find('LOGIN')).toMatchObject([{ id: 1 }])
+  expect(await find('Änderung')).toMatchObject([{ id: 1 }])
+  expect(await find('änderung')).toEqual([])
 })
 
 it('a set shows a user their tasks and all below', async () => {
