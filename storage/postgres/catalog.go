@@ -132,6 +132,11 @@ func (d *Database) catalog(ctx context.Context, sql string, args ...string) ([][
 const untouchedColumnSQL = `EXISTS (SELECT FROM pg_attribute u
 	WHERE u.attrelid = l.oid AND u.attnum > 0 AND NOT u.attisdropped AND u.xmin = a.xmin AND u.cmin = a.cmin)`
 
+// notNullSQL is true for a column a that holds no NULL. Since PostgreSQL 18, attnotnull is also set
+// by a constraint that is NOT VALID, which older rows may violate.
+const notNullSQL = `(a.attnotnull AND NOT EXISTS (SELECT FROM pg_constraint nn
+	WHERE nn.conrelid = a.attrelid AND nn.contype = 'n' AND NOT nn.convalidated AND a.attnum = ANY (nn.conkey)))`
+
 // describe returns what the catalog says about the tables that meet a condition over c (pg_class)
 // and n (pg_namespace). The parameters of the condition begin with $2.
 func (d *Database) describe(ctx context.Context, condition string, args ...string) ([]*description, error) {
@@ -154,7 +159,7 @@ SELECT json_build_object(
 	'oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname, 'kind', c.relkind, 'file', c.relfilenode::text, 'toast', c.reltoastrelid::int8, 'named', (SELECT t.xmin::text FROM pg_type t WHERE t.oid = c.reltype), 'persistence', c.relpersistence, 'identity', c.relreplident,
 	'partition', c.relispartition, 'root', CASE WHEN c.relispartition THEN pg_partition_root(c.oid)::text END,
 	'rowSecurity', ` + rowSecuritySQL + `, 'select', coalesce(has_any_column_privilege(c.oid, 'SELECT'), true), 'parent', EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid),
-	'columns', (SELECT json_agg(json_build_object('name', a.attname, 'num', a.attnum, 'type', a.atttypid::int8, 'mod', a.atttypmod, 'notNull', a.attnotnull, 'denied', NOT has_column_privilege(c.oid, a.attnum, 'SELECT'), 'generated', a.attgenerated <> '', 'virtual', a.attgenerated = 'v', 'default', CASE a.attgenerated WHEN '' THEN (SELECT pg_get_expr(f.adbin, 0) FROM pg_attrdef f WHERE f.adrelid = a.attrelid AND f.adnum = a.attnum) END, 'identity', a.attidentity, 'version', a.xmin::text,
+	'columns', (SELECT json_agg(json_build_object('name', a.attname, 'num', a.attnum, 'type', a.atttypid::int8, 'mod', a.atttypmod, 'notNull', ` + notNullSQL + `, 'denied', NOT has_column_privilege(c.oid, a.attnum, 'SELECT'), 'generated', a.attgenerated <> '', 'virtual', a.attgenerated = 'v', 'default', CASE a.attgenerated WHEN '' THEN (SELECT pg_get_expr(f.adbin, 0) FROM pg_attrdef f WHERE f.adrelid = a.attrelid AND f.adnum = a.attnum) END, 'identity', a.attidentity, 'version', a.xmin::text,
 			'coll', CASE WHEN o.oid IS NOT NULL THEN json_build_object('oid', o.oid::int8, 'deterministic', o.collisdeterministic,
 				'provider', CASE o.collprovider WHEN 'd' THEN coalesce(db.j->>'datlocprovider', 'c') ELSE o.collprovider::text END,
 				'locale', CASE o.collprovider WHEN 'd' THEN CASE coalesce(db.j->>'datlocprovider', 'c') WHEN 'c' THEN db.j->>'datcollate' ELSE db.j->>'datlocale' END
@@ -175,7 +180,7 @@ SELECT json_build_object(
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 LEFT JOIN LATERAL (SELECT x.oid, x.relname FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid
 	WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL AND i.indexprs IS NULL
-	AND NOT EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum = ANY (i.indkey) AND NOT a.attnotnull) ORDER BY x.oid LIMIT 1) u ON true
+	AND NOT EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum = ANY (i.indkey) AND NOT ` + notNullSQL + `) ORDER BY x.oid LIMIT 1) u ON true
 WHERE ` + condition
 	rows, err := d.catalog(ctx, sql, append([]string{d.opts.Publication}, args...)...)
 	if err != nil {
