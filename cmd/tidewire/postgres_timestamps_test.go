@@ -34,3 +34,41 @@ mutations:
 		}
 	}
 }
+
+func TestRejectedDateNamesTheSettingForTimestamps(t *testing.T) {
+	t.Parallel()
+	db := newAppDB(t, testenv.Postgres(t), `CREATE TABLE events (id int PRIMARY KEY, due timestamp);
+		CREATE TABLE slots (at timestamp PRIMARY KEY)`)
+	const yaml = `
+entities: [{name: event, from: events, writable: [id, due]}, {name: slot, from: slots}]
+queries:
+  - {name: after, entity: event, where: due > $at, guard: public}
+  - {name: declared, entity: event, where: due > $at, input: [{name: at, type: timestamp}], guard: public}
+  - {name: zoned, entity: event, where: due > $at, input: [{name: at, type: timestamptz}], guard: public}
+  - {name: among, entity: event, where: due IN $at, guard: public}
+  - {name: filtered, entity: event, filter: [due], guard: public}
+mutations:
+  - {name: add, entity: event, insert: {id: $id, due: $at}, guard: public}
+  - {name: purge, entity: event, delete: true, where: due < $at, guard: public}
+  - {name: free, entity: slot, delete: true, guard: public}
+`
+	const date, advice = `"2027-01-31T12:00:00.000Z"`, "set postgres.timestamps to utc"
+	s := serve(t, db.config(yaml), nil)
+	for name, input := range map[string]string{
+		"after":    `{"at":` + date + `}`,
+		"zoned":    `{"at":` + date + `}`,
+		"among":    `{"at":[` + date + `]}`,
+		"filtered": `{"filter":{"due":{"gt":` + date + `}}}`,
+	} {
+		_, body := readQuery(t, s, name, input, `{}`)
+		wantInText(t, body, advice)
+	}
+	_, body := readQuery(t, s, "declared", `{"at":`+date+`}`, `{}`)
+	wantInText(t, body, "declare the input as timestamptz")
+	for _, name := range []string{"purge", "free"} {
+		_, body := tryMutation(t, s, name, "key-of-the-write-"+name, `{"at":`+date+`}`)
+		wantInText(t, body, advice)
+	}
+	// A value to store loses its offset, as in PostgreSQL.
+	applyMutation(t, s, "add", "key-of-the-insert", `{"id":1,"at":`+date+`}`)
+}

@@ -272,6 +272,9 @@ func (p *param) max(zero int) int {
 
 func (p *param) scalar(dst []byte, raw json.RawMessage) ([]byte, error) {
 	v, err := row.ParseJSON(p.typ, raw)
+	if err != nil && p.spec.Type == "timestamp" && isInstant(raw) {
+		return nil, fmt.Errorf("%w; leave out the zone, or declare the input as timestamptz", err)
+	}
 	if err != nil {
 		return nil, err
 	}

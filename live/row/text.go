@@ -16,9 +16,22 @@ import (
 func ParseText(t Type, s string) (Value, error) {
 	v, ok := parseText(t, s)
 	if !ok {
-		return Value{}, fmt.Errorf("%w %s: %q", ErrSyntax, t.label(), clip(s))
+		return Value{}, fmt.Errorf("%w %s: %q%s", ErrSyntax, t.label(), clip(s), zoneAdvice(t, s))
 	}
 	return v, nil
+}
+
+// zoneAdvice returns the end of the error for a time with a zone, such as JavaScript's Date, in
+// place of PostgreSQL's timestamp. It is empty for any other error. The times of MySQL and SQLite
+// have other types.
+func zoneAdvice(t Type, s string) string {
+	if t.Kind != Timestamp || t.Name != zonelessName {
+		return ""
+	}
+	if _, hasZone := parseTimestamp(s, TimestampTZ); !hasZone {
+		return ""
+	}
+	return "; leave out the zone, or set postgres.timestamps to utc if such columns hold UTC"
 }
 
 func clip(s string) string {
