@@ -75,9 +75,11 @@ var ordinaryMistakes = []struct {
 	{10, "order: ORDER BY id", `not "BY"`, "without ORDER BY"},
 	{10, "order: [title, id]", "is a list", "created_at DESC, id"},
 	{10, "limit: $n", "not a whole number", "declare page"},
+	{10, "page: 20", "want a mapping", "as in {size: 20}"},
 	{10, "columns: id, title", "no column", "in brackets"},
 	{10, "where: {done: true}", "is a mapping", "a SQL condition"},
 	{10, "where: title LIKE %$q%", `not "%"`, "contains(title, $q)"},
+	{10, "where: title LIKE '%$q%'", `query "notes": '%$q%' is text`, "contains(title, $q)"},
 	{10, "where: title = 'a: b'", "not YAML", "in quotes"},
 	{10, "include: [comments]", "is a list", "name each include"},
 	{10, "policy: owner = $actor.id", "CEL, not SQL", "belongs in visible"},
@@ -103,7 +105,8 @@ func TestEachMistakeNamesItsPlaceCauseAndFix(t *testing.T) {
 		}
 		out, problems, err := tw(t, nil, "doctor", "-c", writeConfig(t, strings.Join(lines, "\n")+openConfig+"database: sqlite:"+path))
 		said := out + problems + sprint(err)
-		isWarning := strings.HasPrefix(m.cause, `entity "`) || strings.HasPrefix(m.cause, `mutation "`)
+		isWarning := strings.HasPrefix(m.cause, `entity "`) || strings.HasPrefix(m.cause, `query "`) ||
+			strings.HasPrefix(m.cause, `mutation "`)
 		if isWarning != (err == nil) {
 			t.Errorf("%s: the outcome is %v:\n%s", m.text, err, said)
 		}

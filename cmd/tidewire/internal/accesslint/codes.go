@@ -39,6 +39,8 @@ const (
 	CodeUniqueInput   = "UNIQUE_INPUT_NOT_HIDDEN"
 	CodeTextDenyList  = "DENY_LIST_OVER_TEXT"
 	CodeAssumedSecret = "INPUT_ASSUMED_SECRET"
+
+	CodeQuotedParameter = "PARAMETER_IN_TEXT"
 )
 
 // declaration is the query, mutation or entity that a finding is about.

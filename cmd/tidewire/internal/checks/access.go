@@ -26,6 +26,7 @@ func (x *examination) access(context.Context) {
 	x.found(accesslint.Mistaken(x.cfg)...)
 	x.found(accesslint.Racing(x.cfg)...)
 	x.found(accesslint.Misspelled(x.cfg)...)
+	x.found(accesslint.QuotedParameters(x.cfg)...)
 	x.found(accesslint.Advise(x.cfg)...)
 }
 
@@ -103,5 +104,5 @@ func OpensAccess(f finding.Finding) bool {
 func MayBeIntended(f finding.Finding) bool {
 	return f.Code == accesslint.CodeProbe || f.Code == accesslint.CodeReturning || f.Code == accesslint.CodeInclude ||
 		f.Code == accesslint.CodeUniqueInput || f.Code == accesslint.CodeRace || f.Code == accesslint.CodeAssumedSecret ||
-		f.Code == accesslint.CodeTextDenyList
+		f.Code == accesslint.CodeTextDenyList || f.Code == accesslint.CodeQuotedParameter
 }

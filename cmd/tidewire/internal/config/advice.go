@@ -56,6 +56,7 @@ var advices = []advice{
 	advise(`visible|where|write`, `want a string`, ``, "write a SQL condition, as in done AND owner = $actor.id"),
 	advise(`order`, `expected|want a string`, ``, "write columns with an optional DESC and without ORDER BY, as in created_at DESC, id"),
 	advise(`limit`, `not a whole number`, `\$`, "a limit is fixed; to let clients load more rows, declare page"),
+	advise(`page`, `want a mapping`, ``, "give the number of rows of a page, as in {size: 20}"),
 	advise(`include`, `want a mapping`, ``, "name each include, as in {comments: {many: comment, by: note_id}}"),
 	advise(anyKey, `\.include\.[^.]+ is .*want a mapping`, ``, "name the entity and the column that links it, as in {many: comment, by: note_id} or {one: user, by: author_id}"),
 	advise(anyKey, `includes, on \d+ levels`, ``, "load these rows with a query of their own"),
