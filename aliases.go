@@ -18,36 +18,37 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Who may do what: see package access.
+// These types describe users and their permissions. Package [access] documents their fields.
 type (
-	// Actor is who a connection is.
+	// Actor is the user behind a client, with an id and claims.
 	Actor = access.Actor
-	// Action is what an actor wants to do.
+	// Action is the kind of operation that an actor requests.
 	Action = access.Action
-	// Access is a question to a [Guard].
+	// Access is the request that a [Guard] decides: an actor, an action and its target.
 	Access = access.Access
-	// Guard decides. A nil error means yes, [ErrDenied] no; any other that it could not decide.
+	// Guard says who may use a query, a mutation or a channel at all. It returns nil to allow a
+	// request and [ErrDenied] to deny it. Any other error means that it could not decide.
 	Guard = access.Guard
-	// Grant is what an authenticator gives a connection.
+	// Grant is the result of authentication: an actor, and the expiry of its credential.
 	Grant = access.Grant
 )
 
-// The actions.
+// These are the actions that a [Guard] decides.
 const (
 	ActionSubscribe = access.Subscribe
 	ActionPublish   = access.Publish
-	ActionPresence  = access.Presence // join or see the roster
+	ActionPresence  = access.Presence // join a channel's presence, or see its members
 	ActionQuery     = access.Query    // subscribe to a live query
-	ActionMutate    = access.Mutate   // write by a mutation
+	ActionMutate    = access.Mutate   // run a mutation
 )
 
-// ErrDenied is a guard's no. It may be wrapped.
+// ErrDenied is the error with which a [Guard] denies a request. It may be wrapped.
 var ErrDenied = access.ErrDenied
 
-// Public is a guard that allows everything to everyone.
+// Public is a guard that allows every request, also from anonymous users.
 func Public(ctx context.Context, a Access) error { return access.Public(ctx, a) }
 
-// Authenticated is a guard that allows everything to every actor that is not anonymous.
+// Authenticated is a guard that allows every request from a signed-in user.
 func Authenticated(ctx context.Context, a Access) error { return access.Authenticated(ctx, a) }
 
 // Refuse returns an [ErrDenied] whose reason, such as TOO_LONG, and message reach the client.
@@ -56,56 +57,58 @@ func Refuse(reason, message string) error { return &access.Refusal{Reason: reaso
 // ErrHandled, returned by ChannelOptions.Incoming, confirms a message without publishing it.
 var ErrHandled = channels.ErrHandled
 
-// ReadOnly is a guard that allows everyone to subscribe and to see the roster.
+// ReadOnly is a guard that allows everyone to subscribe and to use presence, but not to publish or
+// to run a mutation.
 func ReadOnly(ctx context.Context, a Access) error { return access.ReadOnly(ctx, a) }
 
-// AuthenticateWith makes an authenticator for [Options] of a verifier: the actor is the identity's
-// subject with its claims, and the grant expires with the token.
+// AuthenticateWith returns a function for [Options.Authenticate] that checks credentials with v.
+// The actor has the token's subject and claims, and the grant expires with the token.
 func AuthenticateWith(v auth.Verifier) func(*http.Request) (*Grant, error) {
 	return access.AuthenticateWith(v)
 }
 
-// ReauthenticateWith is the same for [Options.Reauthenticate].
+// ReauthenticateWith is like [AuthenticateWith], for [Options.Reauthenticate].
 func ReauthenticateWith(v auth.Verifier) func(context.Context, string) (*Grant, error) {
 	return access.ReauthenticateWith(v)
 }
 
-// ChannelName returns the name of the channel of a pattern, such as "user.{id}", with these
-// parameters. Any text can be one: what a name cannot have is escaped, and guards see it as it was.
+// ChannelName returns the channel name that a pattern, such as "user.{id}", has with these
+// parameters. A parameter may be any text: characters that a name cannot contain are escaped, and
+// guards see the original text.
 func ChannelName(pattern string, params map[string]string) (string, error) {
 	return wire.ChannelName(pattern, params)
 }
 
-// Channels: see package channels.
+// These types declare and use channels. Package [channels] documents their fields.
 type (
-	// ChannelOptions declares channels.
+	// ChannelOptions configures the channels that [Node.Channel] declares.
 	ChannelOptions = channels.Options
 	// Incoming is a message that a client wants to publish.
 	Incoming = channels.Incoming
 	// Policy says what happens to a message for a subscriber that is too slow.
 	Policy = channels.Policy
-	// History is what a channel keeps of its messages.
+	// History says which messages a channel keeps for clients that have missed them.
 	History = channels.History
-	// PublishOptions are the optional parts of a publication.
+	// PublishOptions are the optional arguments of [Node.Publish].
 	PublishOptions = channels.PublishOptions
-	// Published is what became of a publication.
+	// Published is the result of [Node.Publish].
 	Published = channels.Published
 	// Message is one message of a channel's history.
 	Message = channels.Message
-	// HistoryPage is a run of messages.
+	// HistoryPage is a page of consecutive messages from a channel's history.
 	HistoryPage = channels.HistoryPage
-	// HistorySince says what to read of a history.
+	// HistorySince selects the messages that [Node.History] returns.
 	HistorySince = channels.HistorySince
-	// Acks is how far the subscribers of a channel that acknowledge have come, on this node.
+	// Acks reports what a channel's subscribers on this node have acknowledged.
 	Acks = channels.Acks
-	// AckState is how far one subscriber has come.
+	// AckState reports what one subscriber has acknowledged.
 	AckState = channels.AckState
 )
 
-// MaxHistoryPage is how many messages one page has at most.
+// MaxHistoryPage is the largest number of messages in a [HistoryPage].
 const MaxHistoryPage = channels.MaxHistoryPage
 
-// The policies.
+// These are the policies for slow subscribers. [channels.Policy] describes each.
 const (
 	PolicyDropNewest = channels.DropNewest
 	PolicyDropOldest = channels.DropOldest
@@ -114,24 +117,28 @@ const (
 	PolicyLatest     = channels.Latest
 )
 
-// Live queries: see package queries, and package live for how they are kept up to date.
+// These types declare live queries and their rules. Package [live] explains how results are kept up
+// to date.
 type (
-	// Query declares a live query.
+	// Query declares a live query, whose rows follow the database.
 	Query = queries.Query
-	// Entity is what all queries over a table have in common.
+	// Entity is a table together with its access rules, which govern its queries, declared writes
+	// and row guards.
 	Entity = live.Entity
-	// Rule is a named condition for entities and queries.
+	// Rule is a named SQL condition for entities and queries.
 	Rule = query.Rule
-	// Set is a named SELECT for the test "column IN SET name".
+	// Set is a named SELECT of one column, which conditions test with "column IN SET name".
 	Set = query.Set
 	// Include adds related rows or an aggregate to the rows of a query.
 	Include = query.Include
 )
 
-// Mutation declares a write that clients may ask for: see package mutation for what it promises.
+// Mutation declares a named write that takes effect at most once. Package mutation has the
+// guarantees.
 type Mutation = mutations.Mutation
 
-// Write is a mutation without a function: see package write.
+// Write declares what a [Mutation] changes, in place of a Go function. Package [write] has the
+// details.
 type Write = write.Definition
 
 // Input declares one input of a [Mutation]: see docs/reference/mutations.md#input.
@@ -143,13 +150,13 @@ type Bounds = inputs.Bounds
 // Step is one write of [Write].Steps.
 type Step = write.Step
 
-// ObjectOptions declares objects.
+// ObjectOptions configures the durable objects that [Node.Object] declares.
 type ObjectOptions = objects.Options
 
-// Errors over HTTP.
+// These types describe the errors of the HTTP API.
 type (
-	// Problem is the body of an error, media type application/problem+json.
+	// Problem is the body of an error response, with the media type application/problem+json.
 	Problem = rest.Problem
-	// ProblemPosition is where a log is.
+	// ProblemPosition is the position of a log, as a [Problem] reports it.
 	ProblemPosition = rest.Position
 )

@@ -1,52 +1,81 @@
-// Package tidewire is an embeddable realtime data server. Clients get pub/sub channels with history
-// and presence, and live queries, over one WebSocket. Idempotent mutations ([Node.Mutation]) and
-// durable objects use HTTP. Nodes form a [Cluster] through PostgreSQL, Redis or NATS.
+// Package tidewire is a realtime data server that runs beside a PostgreSQL, MySQL or SQLite
+// database. It serves live queries, mutations, channels with presence, durable streams and
+// collaborative documents, and one rule in the database can govern all of them.
 //
-//	tw, err := tidewire.New(tidewire.Options{Authenticate: authenticate})
-//	err = tw.Channel("room.{id}", tidewire.ChannelOptions{Guard: guard, Presence: true})
-//	go tw.Run(ctx)
-//	http.ListenAndServe(":8080", tw)
+// A [Node] is one server, and an [http.Handler]. These declarations give the members of a project
+// its tasks and its chat. The package's example is the complete program.
 //
-// # Who may what
+//	err = errors.Join(
+//		node.Entity(tidewire.Entity{
+//			Name: "project", From: "projects",
+//			Visible: "id IN (SELECT project_id FROM members WHERE user_id = $actor.id)",
+//		}),
+//		node.Entity(tidewire.Entity{
+//			Name: "task", From: "tasks",
+//			Visible: "project_id IN VISIBLE project", Writable: []string{"title"},
+//		}),
+//		node.Query(tidewire.Query{
+//			Entity: "task", Guard: tidewire.Authenticated,
+//			Definition: query.Definition{Name: "tasks", Where: "project_id = $project"},
+//		}),
+//		node.Mutation(tidewire.Mutation{
+//			Name: "renameTask", Guard: tidewire.Authenticated,
+//			Write: &tidewire.Write{Entity: "task", Update: map[string]any{"title": "$title"}},
+//		}),
+//		node.Channel("chat.{id}", tidewire.ChannelOptions{
+//			Guard: tidewire.Authenticated,
+//			Row:   &tidewire.RowGuard{Entity: "project", Write: "TRUE"},
+//		}),
+//	)
 //
-// [Options.Authenticate] decides who a client is, before it is connected. Everything is denied by
-// default: a channel, a live query or an object is open to clients only if it was declared with a
-// [Guard] that allows it. Guards are asked again when a grant is renewed, and when the application
-// calls [Node.Reauthorize].
+// When any program deletes a user's row in members, that user loses the tasks and the chat.
 //
-// # Channels
+// # Permissions
 //
-// All subscribers of a channel see its messages in one order. The answer to a subscription comes
-// before any message and means "live from here".
+// [Options.Authenticate] identifies the [Actor], which is the user behind a client. Clients can use
+// only what is declared, and these decide who may use it:
 //
-// Without history, delivery is at most once. A subscriber that is too slow misses messages as the
-// channel's [Policy] says, and is told how many. With [History] each message has an offset: a
-// client that was away, or too slow, gets exactly what it missed, or the word that the history does
-// not reach back so far.
+//   - A [Guard] says who may use a query, a mutation or a channel at all. It sees the actor, but no
+//     rows, and a nil guard denies every client. Guards run again when a client renews its
+//     credential, and when the application calls [Node.Reauthorize].
+//   - An [Entity] is a table together with its rules, which are SQL conditions on a row. Visible
+//     says which rows an actor may read, and Write which of those it may change.
+//   - A [RowGuard] ties a channel, a stream, an object or a document to a row. Only actors who can
+//     see that row may use it.
 //
-// # Presence
+// # Live queries and mutations
 //
-// A channel may keep a roster. A snapshot of it and the changes after that always give the server's
-// roster. A lost connection keeps its member for [Options.PresenceGrace]; a clean close does not.
+// [Node.Query] declares a query over [Options.Database]. Each subscriber gets the result for its
+// input, with the rows that it may see, and then patches as commits change that result.
 //
-// # Live queries
+// [Node.Mutation] declares a named write, either as a [Write] under an entity's rules or as a Go
+// function. It takes effect at most once, however often a client retries it.
 //
-// [Node.Query] declares a query over [Options.Database]. Each subscriber holds the result for its
-// own input, with the rows that it may see. One commit of the database is one change of the list,
-// whoever wrote it.
+// # Channels and presence
 //
-// # Objects
+// [Node.Channel] declares channels, whose subscribers all get the messages in the same order. The
+// response to a subscription comes before its first message.
 //
-// [Node.Object] opens durable objects to clients: text channels on which one request waits for
-// another, and an event log that every follower gets once and in order. See package object.
+// Without history, delivery is at most once. A slow subscriber misses messages as the channel's
+// [Policy] says, and is told how many. With [History], each message has an offset. A client that
+// was disconnected or slow then gets exactly what it missed, or learns that the history no longer
+// has it.
 //
-// # Limits
+// Presence lists the members of a channel. A member stays for [Options.PresenceGrace] after a lost
+// connection, and leaves at once after a clean close.
 //
-// Every limit of [Limits] is taken before anything is waited for, so that many requests at once
-// cannot pass it. No client can raise one.
+// # Streams, documents and objects
 //
-// # Life
+// [Node.DurableStream] declares streams with a start and an end, such as the replies of an AI
+// model. [Node.Document] declares Yjs documents, whose edits are stored in the database.
+// [Node.Object] declares durable objects, through which one request can wait for the result of
+// another.
 //
-// [New] starts nothing. [Node.Run] blocks. When its context ends it sends each client away in a
-// slot of its own, and returns when every connection and goroutine is gone.
+// # Running a node
+//
+// [New] starts nothing. [Node.Run] serves until its context ends. It then disconnects the clients
+// over [Options.DrainWindow], and returns when every connection and goroutine has ended.
+//
+// [Limits] bounds what clients can use. Concurrent requests cannot exceed a limit, and no client
+// can raise one. Several nodes form a [Cluster] through PostgreSQL, Redis or NATS.
 package tidewire

@@ -2,6 +2,7 @@ package tidewire_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net/http"
@@ -14,8 +15,61 @@ import (
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
-// A server with rooms that members of an organisation may enter.
+// The members of a project get its tasks and its chat, and lose both with their membership.
 func Example() {
+	db, err := sqlite.OpenDatabase("app.db", sqlite.DatabaseOptions{}) // or postgres.Open
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	jwt, err := auth.NewJWT(auth.JWTOptions{Secret: []byte(os.Getenv("JWT_SECRET"))})
+	if err != nil {
+		log.Fatal(err)
+	}
+	node, err := tidewire.New(tidewire.Options{
+		Database:       db,
+		Authenticate:   tidewire.AuthenticateWith(jwt),
+		Reauthenticate: tidewire.ReauthenticateWith(jwt),
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	err = errors.Join(
+		node.Entity(tidewire.Entity{
+			Name: "project", From: "projects",
+			Visible: "id IN (SELECT project_id FROM members WHERE user_id = $actor.id)",
+		}),
+		node.Entity(tidewire.Entity{
+			Name: "task", From: "tasks",
+			Visible: "project_id IN VISIBLE project", Writable: []string{"title"},
+		}),
+		node.Query(tidewire.Query{
+			Entity: "task", Guard: tidewire.Authenticated,
+			Definition: query.Definition{Name: "tasks", Where: "project_id = $project"},
+		}),
+		node.Mutation(tidewire.Mutation{
+			Name: "renameTask", Guard: tidewire.Authenticated,
+			Write: &tidewire.Write{Entity: "task", Update: map[string]any{"title": "$title"}},
+		}),
+		node.Channel("chat.{id}", tidewire.ChannelOptions{
+			Guard: tidewire.Authenticated,
+			Row:   &tidewire.RowGuard{Entity: "project", Write: "TRUE"},
+		}),
+	)
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	go func() { log.Fatal(http.ListenAndServe(":8080", node)) }()
+	if err := node.Run(ctx); err != nil { // until Ctrl-C; then it drains
+		log.Fatal(err)
+	}
+}
+
+// A server with rooms that members of an organisation may enter.
+func ExampleNode_Channel() {
 	jwt, err := auth.NewJWT(auth.JWTOptions{Secret: []byte(os.Getenv("JWT_SECRET"))})
 	if err != nil {
 		log.Fatal(err)
