@@ -119,7 +119,7 @@ func (p *filterParser) list(path, operator string, raw json.RawMessage, in *filt
 		return nil, fmt.Errorf("%s: a list of filters is expected", path)
 	}
 	if len(filters) > maxFilterTests {
-		return nil, fmt.Errorf("%s: a filter has at most %d tests", path, maxFilterTests)
+		return nil, fmt.Errorf("%s: a filter has at most %d conditions", path, maxFilterTests)
 	}
 	var branches []string
 	for i, filter := range filters {
@@ -151,7 +151,7 @@ func (p *filterParser) include(path string, raw json.RawMessage, include *relate
 		}
 		p.related++
 		if p.related > maxRelatedTests {
-			return nil, fmt.Errorf("%s: a filter has at most %d tests with some or none", path, maxRelatedTests)
+			return nil, fmt.Errorf("%s: a filter has at most %d conditions with some or none", path, maxRelatedTests)
 		}
 		parts, err := p.filter(path, raw, &include.filterable, level+1)
 		if err != nil {
@@ -181,7 +181,7 @@ func (p *filterParser) column(path string, raw json.RawMessage, column filterCol
 func (p *filterParser) test(path, operator string, raw json.RawMessage, column filterColumn) ([]string, error) {
 	p.tests++
 	if p.tests > maxFilterTests {
-		return nil, fmt.Errorf("%s: a filter has at most %d tests", path, maxFilterTests)
+		return nil, fmt.Errorf("%s: a filter has at most %d conditions", path, maxFilterTests)
 	}
 	switch {
 	case isAbsent(raw) && operator == "":
