@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -82,5 +83,16 @@ func TestModelTestIsPrintedAsItRuns(t *testing.T) {
 	}
 	if len(printed) == 0 || !strings.Contains(string(source), printed[0]) {
 		t.Errorf("test/integration/contributing_test.go lacks the first Go example of CONTRIBUTING.md: %q", printed)
+	}
+}
+
+func TestHomePageRepeatsFiguresOfTheReadme(t *testing.T) {
+	t.Parallel()
+	const figure = `([\d.,]+ (?:ms|MB))`
+	known := captures(t, figure, "README.md")
+	for _, one := range captures(t, figure, "site/home.md") {
+		if !slices.Contains(known, one) {
+			t.Errorf("site/home.md says %s, which README.md does not", one)
+		}
 	}
 }

@@ -139,7 +139,7 @@ func TestPagesNamedInSourceExist(t *testing.T) {
 // The pages about internals are for contributors, who reach them through ARCHITECTURE.md.
 func TestIndexListsTheManual(t *testing.T) {
 	t.Parallel()
-	manual := []string{"ARCHITECTURE.md", "spec/protocol.md"}
+	manual := []string{"ARCHITECTURE.md", "spec/access.md", "spec/protocol.md"}
 	for name := range files(t, repository, ".md") {
 		if strings.HasPrefix(name, "docs/") && !strings.HasPrefix(name, "docs/internals/") && name != "docs/README.md" {
 			manual = append(manual, name)
@@ -164,7 +164,7 @@ func TestIndexForLanguageModelsIsGenerated(t *testing.T) {
 	}
 }
 
-// The site has no pages of spec, so a redirect must lead to the manual.
+// The site lacks most pages of spec, so a redirect must lead to the manual.
 func TestMovedPagesLeadToTheManual(t *testing.T) {
 	t.Parallel()
 	pages := files(t, repository, ".md")

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs'
 import { posix } from 'node:path'
 import { collect, listedPages, mapLinks, read, writeAll } from '../js/scripts/manual.mjs'
 
-const HOME = 'README.md'
+const HOME = 'site/home.md'
 
 // On GitHub, the variants for frameworks are a row of collapsible sections.
 const VARIANT = /<details name="framework"(?: open)?><summary>(.+?)<\/summary>\n([\s\S]*?)\n<\/details>\n/g
@@ -22,11 +22,11 @@ const sourceOf = (path) => (path === HOME ? 'index.md' : path)
 
 /** Writes the sources to a folder, and returns the files that the site also serves as they are. */
 export function writePages(folder) {
-  const files = collect([HOME, ...listedPages()], isOnSite)
+  const files = collect([HOME, 'README.md', ...listedPages()], isOnSite)
   const sources = [...files].map(([path, content]) => {
     if (!path.endsWith('.md')) return [path, content]
     // The generator takes an image's path for a package unless it begins with a dot.
-    const relink = (target, anchor) => `./${posix.relative(posix.dirname(path), sourceOf(target))}${anchor}`
+    const relink = (target, anchor) => `./${posix.relative(posix.dirname(sourceOf(path)), sourceOf(target))}${anchor}`
     return [sourceOf(path), withTabs(withPlainLists(mapLinks(path, content, relink)))]
   })
   rmSync(folder, { recursive: true, force: true })

@@ -20,9 +20,11 @@ import (
 // notRun are the examples of the documentation that no test here runs, by their page and first
 // line, with the reason.
 var notRun = map[string]string{
-	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080":                                                                "packaging/module_test.go installs it, and make test runs both commands in browsers",
-	"docs/operations/install.md: sudo apt install ./dist/tidewire_0.1.0_linux_amd64.deb      # or: dnf install, with the rpm":               "packaging/linux_test.go does the same",
-	"docs/operations/install.md: [Service]":                                                                                                 "packaging/linux_test.go does the same",
+	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080": "packaging/module_test.go installs it, and make test runs both commands in browsers",
+	"README.md: make test":                     "it runs this test",
+	"site/home.md: go run ./cmd/tidewire demo": "the README has the same command",
+	"docs/operations/install.md: sudo apt install ./dist/tidewire_0.1.0_linux_amd64.deb      # or: dnf install, with the rpm": "packaging/linux_test.go does the same",
+	"docs/operations/install.md: [Service]": "packaging/linux_test.go does the same",
 	"docs/benchmarks.md: npm install --prefix DIR --ignore-scripts @rocicorp/zero@1.11.3   # with Node.js 24":                               "a benchmark",
 	"docs/operations/install.md: docker build --tag tidewire --file packaging/Dockerfile dist/image":                                        "packaging/container_test.go does the same",
 	"docs/operations/install.md: kubectl create secret generic tidewire --from-literal=JWT_SECRET=… --from-literal=SHOP_KEY=…":              "packaging/kubernetes_test.go reads the manifests",
@@ -56,15 +58,18 @@ const schemaChanges = "docs/guides/schema-changes.md"
 // existingApp changes one application, and js/e2e/guide-existing-app.test.ts follows it.
 const existingApp = "docs/guides/existing-app.md"
 
+// homePage is the first page of the site.
+const homePage = "site/home.md"
+
 // example is a block of code in the documentation.
 type example struct{ page, language, text string }
 
 func (e example) String() string { return e.page + ": " + strings.SplitN(e.text, "\n", 2)[0] }
 
-// manual returns the paths of the README and of the pages in docs.
+// manual returns the paths of the README, the site's home page and the pages in docs.
 func manual(t *testing.T) []string {
 	t.Helper()
-	pages := []string{"../../README.md"}
+	pages := []string{"../../README.md", "../../" + homePage}
 	for _, pattern := range []string{"../../docs/*.md", "../../docs/*/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
@@ -75,7 +80,7 @@ func manual(t *testing.T) []string {
 	return pages
 }
 
-// examples returns the blocks of the README and of the pages in docs.
+// examples returns the blocks of the README, the site's home page and the pages in docs.
 func examples(t *testing.T) (found []example) {
 	t.Helper()
 	for _, page := range manual(t) {
@@ -456,6 +461,24 @@ func TestTheTutorialIsValid(t *testing.T) {
 	run("check", "--strict")
 	run("doctor", "--strict")
 	testenv.Written(t, "testdata/tutorial.gen.ts.txt", []byte(run("types", "--local")), *update)
+}
+
+// The home page's component imports the definitions of the configuration beside it.
+// js/lint/docs.test.ts checks the component against the file that this test compares.
+func TestTheHomePageDeclaresWhatItsComponentImports(t *testing.T) {
+	t.Parallel()
+	path, _ := sqliteFile(t, documented)
+	var yaml string
+	for _, e := range in(t, "yaml") {
+		if e.page == homePage {
+			yaml = e.whole("sqlite:" + path)[0]
+		}
+	}
+	out, _, err := tw(t, nil, "types", "-c", writeConfig(t, yaml))
+	if err != nil {
+		t.Fatalf("types: %v\n%s", err, out)
+	}
+	testenv.Written(t, "testdata/home.gen.ts.txt", []byte(out), *update)
 }
 
 // Commands within a sentence have flags that exist.

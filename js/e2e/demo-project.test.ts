@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import type { Browser, BrowserContextOptions, Locator } from 'playwright-core'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { launch, recordTexts, screenshot, screenshotFolder, storedOnDevice, troubles } from './browser.js'
+import { PICTURES, SHARP } from './pictures.js'
 import { DemoServer } from './server.js'
 
 let server: DemoServer
@@ -83,6 +84,24 @@ it('one DELETE takes everything from Bob, and one INSERT brings it back', async 
   for (const pane of [ann, bob]) await hasEverything(pane)
   await shows(part(bob, 'AI reply')).toContain('name is picked')
 })
+
+// These are the files in site/pictures.
+for (const colorScheme of PICTURES ? (['light', 'dark'] as const) : []) {
+  it(`makes the ${colorScheme} pictures of the home page`, async () => {
+    // At this width, Bob's screen has a row to itself, and is as wide as the home page shows it.
+    const { ann, bob, press } = await visit({ ...SHARP, colorScheme, viewport: { width: 448, height: 1200 } })
+    const save = (name: string) => bob.screenshot({ path: `${PICTURES}/${name}-${colorScheme}.png` })
+    await submit(ann.getByLabel('Message'), 'Welcome, Bob!')
+    await shows(part(bob, 'Chat')).toMatch(/Here: Ann, Bob.*Welcome/)
+    await shows(part(bob, 'AI reply')).toContain('name is picked')
+    await bob.page().evaluate(() => scrollTo(0, 0))
+    await save('before')
+    await press('Remove Bob')
+    await counts(bob).toEqual(['0', '0', '0'])
+    await expect.poll(() => bob.locator('.denied').count()).toBe(4)
+    await save('after')
+  })
+}
 
 it('offline edits show at once, survive a reload, and arrive once', async () => {
   const { page, ann, bob, press, picture } = await visit({ colorScheme: 'dark' })

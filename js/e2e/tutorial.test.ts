@@ -6,8 +6,9 @@ import { fileURLToPath } from 'node:url'
 import type { Page } from 'playwright-core'
 import { build, preview } from 'vite'
 import { expect, inject, it, onTestFinished } from 'vitest'
-import { launch, screenshot, screenshotFolder } from './browser.js'
+import { launch } from './browser.js'
 import { unpackTidewire } from './locked.js'
+import { SHARP, saveWindows } from './pictures.js'
 import { joinConfigs } from './printed.js'
 import { documented } from './site.js'
 import { pack } from './starter.js'
@@ -77,7 +78,8 @@ it('the tutorial works as it is written', async () => {
   onTestFinished(() => site.close())
   const browser = await launch()
   onTestFinished(() => browser.close())
-  const [ann, bob] = [await browser.newPage({ viewport: { width: 480, height: 440 } }), await browser.newPage()]
+  const small = { ...SHARP, viewport: { width: 300, height: 390 } }
+  const [ann, bob] = [await browser.newPage(small), await browser.newPage(small)]
   const url = site.resolvedUrls?.local[0] ?? ''
   await ann.goto(url)
   await shows(ann, 'p').toEqual(['Draw the logo'])
@@ -115,7 +117,9 @@ it('the tutorial works as it is written', async () => {
   await shows(ann, ONLINE).toEqual(['Online: ann'])
   await bob.reload()
   await shows(ann, ONLINE).toEqual(['Online: ann, bob'])
-  await screenshot(ann, { path: join(screenshotFolder('tutorial'), 'tutorial.png') })
+  await shows(bob, ONLINE).toEqual([expect.stringMatching(/ann, bob|bob, ann/)])
+  await shows(bob, TASKS).toEqual(both)
+  await saveWindows(browser, 'tutorial.png', { 'Ann’s window': ann, 'Bob’s window': bob })
 
   run('DELETE FROM members')
   await shows(bob, 'main').toEqual(['You are in no team.'])

@@ -55,13 +55,13 @@ declare module 'expo-secure-store'
 `
 
 /**
- * The examples in TypeScript of the README and of the pages in docs, by their name as a file. The
- * names are in e2e, from where all packages can be imported.
+ * The examples in TypeScript of the README, the site's home page and the pages in docs, by their
+ * name as a file. The names are in e2e, from where all packages can be imported.
  */
 function examples(): Map<string, string> {
   const found = new Map([[`${root}/js/e2e/docs.shared.ts`, SHARED]])
   const pages = readdirSync(`${root}/docs`, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md')).map((name) => `docs/${name}`)
-  for (const page of ['README.md', ...pages]) {
+  for (const page of ['README.md', 'site/home.md', ...pages]) {
     const blocks = [...readFileSync(`${root}/${page}`, 'utf8').matchAll(/^```(tsx?)\n(.*?)^```$/gms)]
     blocks.forEach(([, language, code = ''], i) => {
       const imported = /^\/\/ (editor.ts|connect.ts|Tasks.tsx)/.exec(code)?.[1]
@@ -71,6 +71,7 @@ function examples(): Map<string, string> {
   }
   found.set(`${root}/js/e2e/tidewire.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/quickstart.gen.ts.txt`, 'utf8'))
   found.set(`${root}/js/e2e/teams.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/tutorial.gen.ts.txt`, 'utf8'))
+  found.set(`${root}/js/e2e/projects.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/home.gen.ts.txt`, 'utf8'))
   found.set(`${root}/js/e2e/src/teams.gen.ts`, "export * from '../teams.gen.js'")
   found.set(`${root}/js/e2e/chat-app.ts`, CHAT_APP)
   found.set(`${root}/js/e2e/docs.native.d.ts`, NATIVE)

@@ -67,7 +67,10 @@ export default defineConfig({
   },
   themeConfig: {
     logo: { src: icon, alt: '' },
-    nav: [{ text: 'Source', link: repository }],
+    nav: [
+      { text: 'Manual', link: '/docs/README' },
+      { text: 'Source', link: repository },
+    ],
     sidebar,
     outline: [2, 3],
     notFound: { quote: 'The page may have moved. Try the search.' },
