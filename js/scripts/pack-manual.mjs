@@ -4,8 +4,7 @@ import { collect, INDEX, listedPages, mapLinks, writeAll } from './manual.mjs'
 
 const FOLDER = 'dist/manual'
 
-// The security guide sends reviewers to the specification of access.
-const files = collect([...listedPages(), 'spec/access.md'])
+const files = collect(listedPages())
 rmSync(FOLDER, { recursive: true, force: true })
 writeAll(FOLDER, files)
 const atTheTop = (page) => mapLinks(page, files.get(page), (path, anchor) => `${FOLDER}/${path}${anchor}`)
