@@ -20,6 +20,8 @@ import (
 // notRun are the examples of the documentation that no test here runs, by their page and first
 // line, with the reason.
 var notRun = map[string]string{
+	"docs/internals/live-queries.md: change feed ------------------> old rows": "a diagram",
+
 	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080": "packaging/module_test.go installs it, and make test runs both commands in browsers",
 	"README.md: make test":                     "it runs this test",
 	"site/home.md: go run ./cmd/tidewire demo": "the README has the same command",
