@@ -156,8 +156,9 @@ func TestChildrenThatAreOlderThanTheirParentAppear(t *testing.T) {
 			}
 			release()
 			s.awaitText(orders, `{"id":3,"count":1,"sum":9,"tags":[{"id":1}],"top":[{"id":3}]}`)
-			if stats := s.Stats(); name == "replica" && (stats.Audits != 1 || stats.Differences != 4) {
-				t.Errorf("%d audits have found %d differences, want one for all 48 orders to find 4", stats.Audits, stats.Differences)
+			// One audit covers all orders. A round that begins while they arrive may need a second.
+			if stats := s.Stats(); name == "replica" && (stats.Audits > 2 || stats.Differences != 4) {
+				t.Errorf("%d audits of 48 orders have found %d differences, want at most 2 to find 4", stats.Audits, stats.Differences)
 			}
 		})
 	}
