@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/storage/mysql"
 )
 
 // A task is reached from its organization on two paths, and from other tasks on two more.
@@ -154,5 +155,31 @@ func TestDerivingACascadeDoesNotHoldUpAMigration(t *testing.T) {
 	if took > time.Second {
 		testenv.TooSlow(t, "ALTER TABLE took %s", took)
 	}
+	m.check()
+}
+
+// On MariaDB, a snapshot keeps the lock of a table that it has read. A decoder that waits for its
+// sink never reaches the next snapshot, so the lock must end without it.
+func TestALaggingDecoderDoesNotHoldUpAMigration(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	db, _ := newSchema(t, projects+someRows+"CREATE TABLE notes (id int PRIMARY KEY, body text)")
+	if !isMariaDB(t, db.SQL) {
+		t.Skip("the server releases the lock after each lookup")
+	}
+	m := newMirror(t, openAdapter(t, mysql.Options{URL: db.Source, MaxTransaction: 20_000}), "comments", "notes")
+	m.check()
+	m.mu.Lock()
+	resumeSink := sync.OnceFunc(m.mu.Unlock)
+	defer resumeSink()
+	for id := range 3 { // These fill the queue.
+		run(t, db.SQL, fmt.Sprintf("INSERT INTO notes VALUES (%d, repeat('x', 8000))", id))
+	}
+	// Nothing announces the next two steps. If one is late, the test passes without the lock.
+	time.Sleep(1500 * time.Millisecond) // A snapshot that includes the notes is taken.
+	run(t, db.SQL, "DELETE FROM tasks WHERE id = 2")
+	time.Sleep(200 * time.Millisecond) // The decoder looks up the comments, and then waits.
+	run(t, db.SQL, "SET lock_wait_timeout = 8; ALTER TABLE comments ADD body text")
+	resumeSink()
 	m.check()
 }
