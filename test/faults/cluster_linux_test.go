@@ -539,12 +539,13 @@ func crashedEngine(t *testing.T, shared engine) {
 // is away for much longer than its slot and one dial.
 // Shows C15.
 func TestRollingDeployLosesNothing(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, postgresEngine(t))
-	clients := 100
-	if os.Getenv("TIDEWIRE_TEST_LONG") != "" {
-		clients = 5000
+	// With the proxy, each client takes three file descriptors of this process. At full size, that
+	// may leave too few for other tests.
+	if !testenv.Long() {
+		t.Parallel()
 	}
+	f := newFleet(t, postgresEngine(t))
+	clients := testenv.Size(100, 5000)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	defer running.Wait()
