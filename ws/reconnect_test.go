@@ -836,6 +836,8 @@ func TestClientUnderConcurrentUse(t *testing.T) {
 				_ = client.Subscribe(fmt.Sprint(i))
 				_ = client.Send(ws.Message{Type: ws.TypePing})
 				_ = client.Unsubscribe(fmt.Sprint(i))
+				// The hub ends a connection whose requests come faster than it can send the answers.
+				time.Sleep(time.Millisecond)
 			}
 		})
 	}
