@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -93,6 +94,9 @@ func (p path) serve(t testing.TB, opts hub.Options, handler func() hub.Handler) 
 	opts.Framings = map[hub.Form]hub.Framing{inLines: hub.Lines}
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opts.Workers == 0 {
+		opts.Workers = max(2, runtime.GOMAXPROCS(0)) // Several also under -race -cpu=1.
 	}
 	s := &server{Hub: hub.New(opts), path: p, handler: handler}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -154,6 +154,9 @@ func (h *Hub) reserveNow() error {
 // returns.
 func sim(t *testing.T, opts Options, test func(*testing.T, *Hub)) {
 	t.Helper()
+	if opts.Workers == 0 {
+		opts.Workers = max(2, runtime.GOMAXPROCS(0)) // Several also under -race -cpu=1.
+	}
 	synctest.Test(t, func(t *testing.T) {
 		h := New(opts)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -117,5 +119,13 @@ M.test M [M.test]
 `, "M", module)
 	if diff := cmp.Diff([]string{"./hub"}, withoutServer(list)); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestRaceDetectorSurvivesSimulatedTimers(t *testing.T) {
+	testenv.Rare(t) // It needs a C compiler, which make test does not.
+	args := slices.Concat([]string{"test", "-count=1", "-timeout=1m"}, raceFlags, []string{"./testdata/timers"})
+	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
