@@ -836,7 +836,7 @@ func TestClientUnderConcurrentUse(t *testing.T) {
 				_ = client.Subscribe(fmt.Sprint(i))
 				_ = client.Send(ws.Message{Type: ws.TypePing})
 				_ = client.Unsubscribe(fmt.Sprint(i))
-				// The hub ends a connection whose requests come faster than it can send the answers.
+				// The hub drops a client that asks faster than the answers can be sent.
 				time.Sleep(time.Millisecond)
 			}
 		})
