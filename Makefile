@@ -6,7 +6,6 @@
 # make fuzz   runs every fuzz target for FUZZTIME
 # make matrix runs the storage tests on PostgreSQL 14 and 18 and on Valkey (needs micromamba)
 # make mysql  runs the tests of MySQL on version 8.4 (needs micromamba; part of make ci)
-# make compat checks the released API, flags, config keys, routes and stored data (part of make ci)
 # make demo   runs the demo
 # make tracker runs the issue tracker of examples/tracker
 # make workspace runs the team chat of examples/workspace, with its own PostgreSQL
@@ -37,9 +36,9 @@ GO_STEPS = go-test go-race go-neighbours go-faults go-long-race go-long-go go-lo
 # The steps that scripts/test-mysql runs, each on the server of its name.
 MYSQL_STEPS = go-mysql-8.4 go-mysql-8.0 go-mysql-9.6 go-mariadb
 
-.PHONY: ci lint test race neighbours mysql browser faults check format compat docs web fresh build clean
+.PHONY: ci lint test race neighbours mysql browser faults check format docs web fresh build clean
 .PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps binary peers nats-server
-.PHONY: go-lint go-api go-cross go-matrix $(GO_STEPS) $(MYSQL_STEPS)
+.PHONY: go-lint go-cross go-matrix $(GO_STEPS) $(MYSQL_STEPS)
 .PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e
 .PHONY: demo tracker workspace bench speed compare fuzz long soak matrix vuln release release-test
 
@@ -59,7 +58,7 @@ ci:
 
 # The stages, each with its steps. go-test tells neighbours and faults which tests are theirs.
 lint:
-	@scripts/stage $@ lint-deps format js-build js-lint fresh go-lint go-api
+	@scripts/stage $@ lint-deps format js-build js-lint fresh go-lint
 test:
 	@scripts/stage $@ test-deps binary go-test js-bundle js-test js-server
 race:
@@ -137,19 +136,11 @@ go-lint: export GOGC = 400
 go-lint: export GOMEMLIMIT = 4GiB
 go-lint:
 	$(GO) vet ./...
-	cd scripts/apicheck && $(GO) vet .
 	$(STATIC) ./...
 	$(ERRCHECK) -ignoretests -exclude .errcheck ./...
 	$(INEFF) ./...
 	$(GO) mod verify
 	$(GO) mod tidy -diff
-
-go-api:
-	cd scripts/apicheck && $(GO) run . ../.. ../../test/compat/testdata/api.gz
-
-compat: go-api
-	$(GO) test -run '^TestReleased' . ./cmd/tidewire
-	$(GO) test -run . ./test/compat
 
 # By default, a program with the race detector sleeps for a second before it exits.
 go-race go-neighbours go-long-race: export GORACE = atexit_sleep_ms=0

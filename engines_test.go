@@ -5,7 +5,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -20,10 +19,20 @@ import (
 )
 
 // engineOwners are the areas that may test the engine freely: the adapters, the dialect with its
-// lower half, and the support of tests. So may the frozen features.
+// lower half, and the support of tests.
 var engineOwners = []string{
 	"storage", "internal/db/sqldialect", "live/row", "internal/db/sqltext", "internal/db/timeformat",
 	"internal/testenv", "test",
+}
+
+// engineFeatures are the files of two features that exist only for some engines, and may test the
+// engine too: the ledger of reused keys, and the filter of the columns in responses.
+var engineFeatures = []string{
+	"internal/node/keyreuse/*.go", "internal/node/keyreuse/*/*.go", "internal/db/sqlitelog/*.go",
+	"internal/node/documents/reuse_*.go", "node/objects/withheld*.go",
+	"live/write/internal/lineage/*.go", "live/write/audience*.go", "live/write/returning*.go",
+	"live/query/admission*.go", "live/query/deny_list*.go", "live/internal/candidates/*.go",
+	"live/internal/plans/admission*.go", "internal/db/exposure/*.go", "internal/narrowing/*.go",
 }
 
 // engineSwitches counts, by file, the switches over engines in shared code. A new database needs a
@@ -117,22 +126,18 @@ func TestEngineTestsAreRecognized(t *testing.T) {
 	}
 }
 
-func isFrozen(file string) bool {
-	for feature := range maps.Values(frozenFeatures) {
-		for _, pattern := range feature.files {
-			if matches, _ := path.Match(pattern, file); matches {
-				return true
-			}
-		}
-	}
-	return false
+func belongsToEngineFeature(file string) bool {
+	return slices.ContainsFunc(engineFeatures, func(pattern string) bool {
+		matches, _ := path.Match(pattern, file)
+		return matches
+	})
 }
 
 func TestSharedCodeAsksTheDialect(t *testing.T) {
 	t.Parallel()
 	for _, file := range goFiles(t) {
 		file = filepath.ToSlash(file)
-		if strings.HasSuffix(file, "_test.go") || inAnyArea(path.Dir(file), engineOwners) || isFrozen(file) {
+		if strings.HasSuffix(file, "_test.go") || inAnyArea(path.Dir(file), engineOwners) || belongsToEngineFeature(file) {
 			continue
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)

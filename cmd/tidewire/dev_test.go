@@ -81,25 +81,6 @@ func TestDevAllowsWhatIsNotDeclared(t *testing.T) {
 	}
 }
 
-func TestServeDevOpensOnlyWhatIsUndeclared(t *testing.T) {
-	t.Parallel()
-	s := serve(t, "channels: [{pattern: closed, guard: 'false'}]", nil, "--dev")
-	c := connect(t, s.url, "")
-	if err := publish(t, c, "undeclared"); err != nil {
-		t.Error(err)
-	}
-	wantCode(t, publish(t, c, "closed"), wire.CodeTopicForbidden)
-	if code, body := get(t, s.url+"/v1/objects/undeclared/log"); code != http.StatusOK {
-		t.Errorf("an undeclared object: %d %s", code, body)
-	}
-	if log := s.stderr.String(); !strings.Contains(log, "--dev is deprecated") {
-		t.Errorf("no deprecation warning in %s", log)
-	}
-
-	s = serve(t, "channels: [{pattern: '**', guard: 'false'}]", nil, "--dev")
-	wantCode(t, publish(t, connect(t, s.url, ""), "any"), wire.CodeTopicForbidden)
-}
-
 // Shows F02.
 func TestDevListensOnTheLoopbackAndTakesTheNextPort(t *testing.T) {
 	t.Parallel()

@@ -92,9 +92,7 @@ func wantOnly(t *testing.T, command, config, code string) (failed bool) {
 	out, _, err := tw(t, nil, command, "--strict", "-c", config)
 	var codes []string
 	for _, m := range findingCode.FindAllStringSubmatch(out, -1) {
-		if m[1] != "BEHAVIOR_CHANGED" { // This hint is about the test's anonymous users.
-			codes = append(codes, m[1])
-		}
+		codes = append(codes, m[1])
 	}
 	if got := strings.Join(slices.Compact(codes), " "); got != code || code == "" && err != nil {
 		t.Errorf("%s reports %q and %v, want %q:\n%s\n%s", command, got, err, code, out, fileText(config))

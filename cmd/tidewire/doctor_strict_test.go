@@ -12,7 +12,7 @@ import (
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/doctor"
 )
 
-// The manual teaches both queries. What they cost, and which defaults apply, is for --verbose.
+// The manual teaches both queries. What they cost is for --verbose.
 func TestRightSetupPassesTheStrictDoctor(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, engine string) {
 		path := writeConfig(t, newWriteBed(t, engine, "CREATE TABLE tasks (id integer PRIMARY KEY, owner text, title text, due timestamptz)").config+`
@@ -21,7 +21,7 @@ queries:
   - {name: found, entity: task, where: "contains(title, $q)", guard: authenticated}
   - {name: overdue, entity: task, where: due < $now, every: 1m, guard: authenticated}`)
 		wantNotInText(t, mustRun(t, "doctor", "--strict", "-c", path), "code:")
-		wantInText(t, mustRun(t, "doctor", "--strict", "--verbose", "-c", path), "QUERY_REREAD", "DEFAULT_CHANGED")
+		wantInText(t, mustRun(t, "doctor", "--strict", "--verbose", "-c", path), "QUERY_REREAD")
 	})
 }
 

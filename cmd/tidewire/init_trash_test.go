@@ -49,7 +49,7 @@ func TestInitServesTablesWithoutPolicies(t *testing.T) {
 	config, out := initProject(t, "--database", db.url)
 	wantInText(t, out, "Using 2 of 2 tables")
 	wantInText(t, fileText(config), "hide: [embedding, search] # vectors", "writable: [icon]")
-	wantNotInText(t, mustRun(t, "doctor", "--verbose", "-c", config)+mustRun(t, "check", "-c", config), "DEFAULT_CHANGED", "INCLUDE_", "QUERY_REREAD", "ROW_SECURITY")
+	wantNotInText(t, mustRun(t, "doctor", "--verbose", "-c", config)+mustRun(t, "check", "-c", config), "INCLUDE_", "QUERY_REREAD", "ROW_SECURITY")
 	if got := visibleIDs(t, serveProject(t, config, acceptSuggestions...), token(t, "ann", nil), "pages"); got != "1" {
 		t.Errorf("Ann's pages = %q, want 1", got)
 	}

@@ -26,7 +26,6 @@ type serveCmd struct {
 	Config      string `short:"c" help:"Configuration file (default: tidewire.yaml, if present)." placeholder:"FILE"`
 	Addr        string `help:"Listen address, [HOST]:PORT." placeholder:"ADDR"`
 	Cluster     string `help:"Cluster engine: database, postgres://…, redis://… or nats://…" placeholder:"ENGINE"`
-	Dev         bool   `hidden:""` // deprecated: see applyDevFlag
 	PrintConfig bool   `help:"Print the resulting configuration without secrets, and exit."`
 
 	source   []byte        // the file that load has read
@@ -52,9 +51,6 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	}
 	loaded, level := cfg, &slog.LevelVar{}
 	logger := server.NewLogger(cfg.Log, level, p.stderr)
-	if c.Dev {
-		applyDevFlag(&cfg, logger)
-	}
 	cfg.ShareFiles(raiseFileLimit(logger, cfg.Limits.Connections+cfg.HTTPConnections))
 	if err := c.fitMemory(p, &cfg, logger); err != nil {
 		return err
@@ -88,9 +84,6 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	}
 	version, commit := buildVersion()
 	logger.Info("tidewire", "version", version, "commit", commit, "config", file)
-	if given, err := c.givenKeys(p); err == nil && !given("http_fallback") {
-		logger.Info(checks.FallbackNotice)
-	}
 	s.Warn()
 	s.WarnEnv(p.environ, slices.Concat(c.source, []byte(textOf(c.imports))))
 	s.Loaded, s.Level = loaded, level

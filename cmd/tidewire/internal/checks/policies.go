@@ -102,3 +102,26 @@ func (x *examination) imports(ctx context.Context) {
 		x.passed("row-level security: unchanged since the import")
 	}
 }
+
+// refusedRoles lists the values of the claim role for which row security refuses a token.
+func (x *examination) refusedRoles(ctx context.Context) {
+	request := rlsplan.Request{Catalog: x.postgres.PolicyCatalog(), Config: sqlrole.Config(x.cfg.Postgres.RowSecurity)}
+	for _, e := range x.cfg.Entities {
+		if e.RowSecurity || e.ImportedPolicies != "" {
+			request.Entities = append(request.Entities, rlsplan.Entity{Name: e.Name, Table: row.ParseName(row.PostgreSQL, e.From)})
+		}
+	}
+	inQueries := slices.ContainsFunc(x.cfg.Queries, func(q config.Query) bool { return q.RowSecurity })
+	inMutations := slices.ContainsFunc(x.cfg.Mutations, func(m config.Mutation) bool { return m.RowSecurity })
+	if request.Entities == nil && !inQueries && !inMutations {
+		return
+	}
+	refused, err := rlsplan.RefusedRoles(ctx, request)
+	if err != nil {
+		x.failDatabase(err)
+	} else if len(refused) > 0 {
+		x.hint("ROLE_CLAIM_REFUSED", "postgres.row_security",
+			fmt.Sprintf("a token is refused if its claim role names one of the database roles %q", refused),
+			"set postgres.row_security.ignore_role_claim if that claim means something else, or list the role in allowed_roles")
+	}
+}

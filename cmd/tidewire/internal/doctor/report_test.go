@@ -12,8 +12,7 @@ import (
 func TestReportHasEachCauseOnceAndTheWorstFirst(t *testing.T) {
 	var out strings.Builder
 	r := &report{out: &out}
-	r.Found(finding.Warn("DEFAULT_CHANGED", "key", "key has a default", "set it").As(finding.Hint))
-	r.Found(finding.Warn("BEHAVIOR_CHANGED", "key", "key is not set", "set it").As(finding.Hint))
+	r.Found(finding.Warn("ROLE_CLAIM_REFUSED", "key", "key is not set", "set it").As(finding.Hint))
 	r.Detail("a detail")
 	r.Found(finding.Warn("QUERY_WITHOUT_INDEX", "a", `query "a": no index`, "add it").As(finding.Hint))
 	for _, name := range strings.Split("aabcdefghijk", "") {
@@ -40,9 +39,9 @@ warn  query "z" is re-read: cast
       code: QUERY_REREAD
 hint  key is not set
       fix: set it
-      code: BEHAVIOR_CHANGED
+      code: ROLE_CLAIM_REFUSED
       a detail
-1 failure, 3 warnings, 1 hint. --verbose adds the plans and 2 more hints.
+1 failure, 3 warnings, 1 hint. --verbose adds the plans and 1 more hint.
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("report (-want +got):\n%s", diff)

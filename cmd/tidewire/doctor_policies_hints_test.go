@@ -23,31 +23,15 @@ entities: [{name: page, from: pages, row_security: true}]`))
 	}
 }
 
-func TestDoctorNamesTheFallbackUntilItIsSet(t *testing.T) {
-	t.Parallel()
-	for setting, named := range map[string]bool{"": true, "http_fallback: true\n": false, "http_fallback: false\n": false} {
-		out := mustRun(t, "doctor", "--verbose", "-c", file(t, "c.yaml", openYAML+setting))
-		if strings.Contains(out, "POST /v1/connections") != named {
-			t.Errorf("with %q, want the route named: %t\n%s", setting, named, out)
-		}
-	}
-}
-
-func TestDoctorNamesChangedBehaviorAndTablesThatRereadAllResults(t *testing.T) {
+func TestDoctorNamesTablesThatRereadAllResults(t *testing.T) {
 	t.Parallel()
 	db := newAppDB(t, testenv.Postgres(t), `CREATE TABLE pages (id int PRIMARY KEY); CREATE TABLE seats (id int PRIMARY KEY);
 		ALTER TABLE pages ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON pages USING ((SELECT count(*) FROM seats) < 4)`)
 	client := "client_of_" + db.role
 	db.super("CREATE ROLE " + client + " ROLE " + db.role + "; GRANT SELECT ON pages, seats TO " + client)
 	out := mustRun(t, "doctor", "--verbose", "-c", writeConfig(t, "database: "+db.url+`
-postgres: {read_connections: 4, row_security: {role: `+client+`}}
+postgres: {row_security: {role: `+client+`}}
 entities: [{name: page, from: pages, row_security: true, evaluate_policies: true}]
 queries: [{name: pages, entity: page, guard: authenticated}]`))
-	for text, want := range map[string]bool{
-		"seats rereads all results; to avoid": true, "raise the budget": true, "a policy raises": true, "a reload waits": false,
-	} {
-		if strings.Contains(out, text) != want {
-			t.Errorf("want %q: %t\n%s", text, want, out)
-		}
-	}
+	wantInText(t, out, "seats rereads all results; to avoid")
 }
