@@ -62,7 +62,7 @@ queries: [{name: tasks, entity: task, include: {parent: {one: task, by: parent_i
 		{yaml: movable + attach + taskList},
 	},
 	"Computed values reach every caller": {
-		{code: "RETURNING_UNRESTRICTED", yaml: `entities: [{name: person, from: staff, visible: org = $actor.org}]
+		{yaml: `entities: [{name: person, from: staff, visible: org = $actor.org}]
 queries:
   - {name: names, entity: person, columns: [name], guard: authenticated}
   - {name: payroll, entity: person, guard: actor.claims.role == "hr"}

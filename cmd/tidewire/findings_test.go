@@ -52,7 +52,6 @@ type mistake struct {
 var mistakes = []mistake{
 	{code: "ACCESS_ESCALATION", subject: "join", inFile: true},
 	{code: "MUTATION_WITHOUT_RULE", subject: "fire", inFile: true},
-	{code: "RETURNING_UNRESTRICTED", subject: "fire", inFile: true},
 	{code: "DENY_LIST_FILTERED", subject: "employed", inFile: true},
 	{code: "HIDDEN_DATA_LEAK", subject: "richer", inFile: true},
 	{code: "HIDDEN_DATA_PROBE", subject: "paid", inFile: true},

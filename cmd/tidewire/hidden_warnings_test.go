@@ -18,7 +18,7 @@ queries: [{name: people, entity: person, where: `+where+`, guard: public}]`))
 	}
 }
 
-func TestReturnedRowsAreNamedAndCanBeWithheld(t *testing.T) {
+func TestReturnedRowsCanBeWithheld(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, engine string) {
 		b := newWriteBed(t, engine, "CREATE TABLE invites (id integer PRIMARY KEY, token text DEFAULT 'secret')")
 		config := b.config + `mutations:
@@ -26,11 +26,6 @@ func TestReturnedRowsAreNamedAndCanBeWithheld(t *testing.T) {
   - {name: withheld, guard: public, unfiltered: true, withhold_rows: true, sql: ["INSERT INTO invites (id) VALUES ($id) RETURNING *"]}`
 		path := writeConfig(t, config)
 		b.node = serve(t, config, nil)
-		for _, out := range []string{mustRun(t, "check", "--strict", "-c", path), mustRun(t, "doctor", "-c", path), b.node.stderr.String()} {
-			if strings.Count(out, "it returns *") != 1 || !containsAny(out, []string{`"sent": its RETURNING`, `\"sent\": its RETURNING`}) {
-				t.Errorf("want one warning, about sent:\n%s", out)
-			}
-		}
 		wantInText(t, b.write(1, "sent", `{"id":1}`), `"token":"secret"`)
 		wantInText(t, b.write(1, "withheld", `{"id":2}`), `200 {"result":null}`)
 		wantInText(t, b.write(1, "sent", `{"id":2}`), "UNIQUE") // the withheld write has happened
@@ -62,5 +57,21 @@ mutations:
 	wantInText(t, out, "posts.made mixes times as $now.ms and $now.s", "posts.sent mixes times as $now.iso and $now.sql", "posts.seen_at mixes")
 	if n := strings.Count(out, "mixes times"); n != 3 {
 		t.Errorf("%d warnings, want 3:\n%s", n, out)
+	}
+}
+
+func TestCheckRefusesASubqueryInReturning(t *testing.T) {
+	t.Parallel()
+	const config = `database: sqlite:app.db
+mutations:
+  - name: peek
+    guard: public
+    unfiltered: true
+    sql: UPDATE people SET n = 1 RETURNING (SELECT round(salary) FROM people)
+`
+	_, _, err := tw(t, nil, "check", "-c", writeConfig(t, config))
+	wantConfigError(t, err, "sql[0] returns (SELECT round(salary) FROM people), which has a subquery")
+	for _, fix := range []string{"withhold_rows", "reveal_rows"} {
+		mustRun(t, "check", "-c", writeConfig(t, config+"    "+fix+": true"))
 	}
 }

@@ -21,8 +21,6 @@ mutations:
   - {name: hire, entity: person, insert: {name: $name}, guard: public}
   - {name: rename, entity: person, update: {name: $name}, guard: public}
   - {name: raise, entity: tally, increment: {salary: 1}, guard: public}
-  - {name: peek, sql: ["UPDATE people SET salary = 0 RETURNING (SELECT code FROM people ORDER BY random()) AS code"], guard: public}
-  - {name: second, sql: ["UPDATE people SET salary = 0 RETURNING (SELECT json_array([x:1]) FROM (SELECT 1 x, code x)) AS pair"], guard: public}
   - {name: yearly, sql: ["UPDATE people SET code = NULL RETURNING name, salary * 12"], guard: public}
   - {name: reset, sql: ["UPDATE people SET salary = 0 RETURNING salary"], guard: public}`
 	out, _, _ := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml))
@@ -34,10 +32,7 @@ mutations:
 
 	yaml = strings.NewReplacer("writable:", "write: name = $actor.id, writable:", "from: people}", "from: people, columns: [id]}").Replace(yaml)
 	out, _, _ = tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml))
-	wantInText(t, out, "people.code without the row's key")
-	wantInText(t, out, `"second": the origin of "pair" is unknown`)
-	wantInText(t, out, `"yearly": every caller gets its expression or view over people.salary`)
-	if strings.Contains(out, "salary without") || strings.Contains(out, "cannot query") || strings.Contains(out, "only to some users") {
+	if strings.Contains(out, "cannot query") || strings.Contains(out, "only to some users") {
 		t.Errorf("a warning after the fix:\n%s", out)
 	}
 	out, _, _ = tw(t, nil, "types", "-c", writeConfig(t, yaml))

@@ -23,7 +23,6 @@ type Unconfirmed struct {
 // Key is a column of a primary key that the server has added to a RETURNING row.
 type Key struct {
 	Table  string          `json:"table"`
-	Alias  string          `json:"alias,omitempty"`
 	Column string          `json:"column"`
 	Value  json.RawMessage `json:"value"`
 }

@@ -44,7 +44,6 @@ type audience struct {
 	uncompared *slowComparison  // is set until [audience.compareBetween] moves it to compared
 	compared   []slowComparison
 	schema     schemaState
-	keyChecks  keyChecks
 	// isStoredWhole means that the answer is an earlier release's, which has added no keys. Guards
 	// alone judge its RETURNING rows that have none.
 	isStoredWhole bool
@@ -68,6 +67,10 @@ func audienceOf(ctx context.Context) *audience {
 // respond implements [exposure.Responder.Respond].
 func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutation.Call, attempt exposure.Attempt) (mutation.Answer, error) {
 	a := &audience{w: w, shown: shown, call: c, scopes: map[scopeName]*scope{}, verdicts: map[guardQuestion]exposure.Verdict{}}
+	if w.def.RevealRows { // Every caller may have the answer, also when it is repeated.
+		exposure.NarrowedOf(c).Narrowed = true
+		return attempt(ctx)
+	}
 	if err := a.prepare(ctx); err != nil {
 		return mutation.Answer{}, fmt.Errorf("%s: %w", w.title(), err)
 	}
@@ -161,7 +164,6 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 	if a.whole.Result, err = json.Marshal(result); err != nil {
 		return nil, nil, err
 	}
-	a.keyChecks.doubtful = nil // These are from a transaction that was rolled back.
 	subjects := a.subjectsOf(a.whole)
 	if err := a.examineBriefly(ctx, tx, subjects); err != nil {
 		return nil, nil, err
@@ -171,10 +173,7 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 			return nil, nil, err
 		}
 	}
-	if err := a.checkKeys(ctx, subjects); err != nil {
-		return nil, nil, err
-	}
-	exposure.NarrowedOf(a.call).Narrowed = len(a.scopes) > 0 || a.returning != nil && a.returning.tracesHiddenColumn(a.w)
+	exposure.NarrowedOf(a.call).Narrowed = len(a.scopes) > 0
 	narrowed := a.narrowed(a.whole)
 	exposure.NarrowedOf(a.call).Unconfirmed = a.unconfirmed(narrowed)
 	if result != nil {

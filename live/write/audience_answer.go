@@ -40,8 +40,7 @@ func (a *audience) filter(answer mutation.Answer, keep keeper) mutation.Answer {
 		answer.Row = a.filterRecord(answer.Records[0].Of, answer.Row, keep)
 	}
 	if a.w.def.SQL != nil {
-		lists := listVerdicts{}
-		answer.Result = mapRows(answer.Result, func(i int, r json.RawMessage) json.RawMessage { return a.filterReturned(i, r, keep, lists) })
+		answer.Result = mapRows(answer.Result, func(i int, r json.RawMessage) json.RawMessage { return a.filterReturned(i, r, keep) })
 		return answer
 	}
 	named := fieldsOf(answer.Result)

@@ -3,7 +3,6 @@ package write
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/lanes"
@@ -66,7 +65,6 @@ func (a *audience) examineBetween(ctx context.Context) {
 	// A failure only leaves columns out.
 	_ = a.readFormer(ctx, subjects)
 	_ = a.examine(ctx, subjects, true, a.unlessSlow)
-	a.checkKeysBetween(ctx, slices.Collect(maps.Values(a.earlier)))
 }
 
 func (a *audience) needsFormer(s *subject) bool {

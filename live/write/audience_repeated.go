@@ -15,7 +15,6 @@ import (
 func (a *audience) narrowStored(ctx context.Context, answer mutation.Answer) (mutation.Answer, error) {
 	a.begin(time.Now())
 	a.isStoredWhole = true
-	a.keyChecks.doubtful = nil // Guards alone would judge a row whose key is in doubt.
 	subjects := a.subjectsOf(answer)
 	if answer.Row != nil && len(subjects) == 1 {
 		a.noteInputs(subjects[0])
@@ -52,9 +51,6 @@ func (a *audience) unconfirmed(narrowed mutation.Answer) *narrowing.Unconfirmed 
 	}))
 	size := func(u narrowing.Unconfirmed) int { return len(u.Result) + len(u.Row) }
 	wider.Keys = a.addedKeys()
-	if sizeOfKeys(wider.Keys) > mutation.MaxResult { // Their JSON would repeat the lists that rows share.
-		return nil
-	}
 	keys, _ := json.Marshal(wider.Keys) // Its values are valid JSON.
 	if size(wider) == size(storedPartOf(narrowed)) || max(size(wider), len(keys)) > mutation.MaxResult {
 		return nil
@@ -71,13 +67,6 @@ func (a *audience) addedKeys() (all [][]narrowing.Key) {
 		all = append(all, r.keys)
 	}
 	return all
-}
-
-func sizeOfKeys(byRow [][]narrowing.Key) (size int) {
-	for _, key := range slices.Concat(byRow...) {
-		size += len(key.Value)
-	}
-	return size
 }
 
 func storedPartOf(answer mutation.Answer) narrowing.Unconfirmed {
@@ -107,8 +96,7 @@ func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) muta
 }
 
 // confirm adds the values of a wider answer to a committed one, as far as the rows still have them
-// and the actor can query them now. A failure only leaves them out. A derived value cannot be
-// compared with its row, so it is added only directly after its own commit.
+// and the actor can query them now. A failure only leaves them out.
 func (a *audience) confirm(ctx context.Context, wider, stored mutation.Answer) mutation.Answer {
 	returned := a.returned
 	a.begin(time.Now())
@@ -128,8 +116,7 @@ func (a *audience) confirm(ctx context.Context, wider, stored mutation.Answer) m
 	}
 	a.askPending(ctx)
 	return a.filter(wider, func(s *subject, c cell) bool {
-		isCommitted := s.former[c] || slices.Contains(s.derived, c)
-		return slices.Contains(confirmed[s], c) || isCommitted && a.verdictOn(s, c) == exposure.Allowed
+		return slices.Contains(confirmed[s], c) || s.former[c] && a.verdictOn(s, c) == exposure.Allowed
 	})
 }
 

@@ -2,56 +2,23 @@ package write
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write/internal/lineage"
+	"github.com/tidewire/tidewire/mutation"
 )
-
-// returningSchema describes what the statements of a write return.
-type returningSchema struct {
-	// version is that of the database's schema, and views counts those that were declared.
-	version string
-	views   int
-	// searchedAt is when stored keys were searched, or zero. They change without a migration.
-	searchedAt time.Time
-	// statements has an entry for each of the write, or is nil if none returns rows.
-	statements []tracedStatement
-	tables     map[row.Name]*row.Table // those that have views
-	untraced   exposure.Untraced
-	// unsearched has the converted key columns of the SQLite tables that are too large to search.
-	unsearched map[row.Name][]keyConversion
-}
-
-func (schema *returningSchema) hasOldSearch() bool {
-	return !schema.searchedAt.IsZero() && time.Since(schema.searchedAt) >= timing.Checks.Duration()
-}
-
-// tracedStatement has no columns if clients get no rows of it.
-type tracedStatement struct {
-	columns []tracedColumn
-	// keyed is the statement with added keys, or nil.
-	keyed *statement
-}
-
-// tracedColumn is a column of a result, with the stored values that decide who gets it.
-type tracedColumn struct {
-	sqltx.Column
-	reads []tracedRead
-}
 
 func (a *audience) prepareReturning(ctx context.Context) (err error) {
 	described := a.w.returning.Load()
 	version := a.w.schemaVersion(ctx, timing.Checks)
 	views := exposure.Count(a.shown)
-	if described == nil || described.version != version || described.views != views || described.hasOldSearch() {
+	if described == nil || described.version != version || described.views != views {
 		described, err = a.w.describeReturning(ctx, a.shown)
 		if err != nil {
 			return outdated(catalogError(ctx, err))
@@ -71,143 +38,55 @@ func (a *audience) prepareReturning(ctx context.Context) (err error) {
 	return nil
 }
 
-func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) (*returningSchema, error) {
-	schema := &returningSchema{tables: map[row.Name]*row.Table{}, unsearched: map[row.Name][]keyConversion{}}
-	if !slices.ContainsFunc(w.sql, func(s statement) bool { return s.returning }) {
-		return schema, nil
+// statementFor returns statement n, with its key if the audience needs that.
+func (w *Write) statementFor(ctx context.Context, tx Tx, n int) (*statement, error) {
+	declared := &w.sql[n]
+	a := audienceOf(ctx)
+	if a == nil || a.schema == schemaWithoutKeys || a.returning.statements[n].keyed == nil {
+		return declared, nil
 	}
-	schema.statements = make([]tracedStatement, len(w.sql))
-	db, describes := feed.As[signer](w.db)
-	if !describes {
-		return schema, nil
+	keyed := a.returning.statements[n].keyed
+	if in := a.scopes[scopeName{table: keyed.added[0].Table}]; in == nil || len(in.conditional) == 0 {
+		return declared, nil
 	}
-	t := &tracer{
-		w: w, db: db, described: w.presentSchema(ctx), shown: shown, schema: schema,
-		relations: map[string]lineage.Relation{}, triggers: map[row.Name][]row.Row{}, results: map[string][]string{},
-		searches: map[string]keySearch{},
-	}
-	for _, s := range w.sql {
-		t.parsed = append(t.parsed, t.parse(ctx, s))
-	}
-	for n, s := range w.sql {
-		if s.returning && t.err == nil {
-			t.fail(t.trace(ctx, n))
+	if w.def.RowSecurity {
+		isGranted, err := maySelect(ctx, tx, keyed.added)
+		if !isGranted {
+			return declared, err
 		}
 	}
-	return schema, t.err
+	return keyed, nil
 }
 
-func (t *tracer) parse(ctx context.Context, s statement) *lineage.Statement {
-	var catalog *lineage.Catalog
-	if s.returning {
-		catalog = &lineage.Catalog{
-			Relation:        func(name string) lineage.Relation { return t.keyedRelation(ctx, name) },
-			FunctionColumns: func(name string) []string { return t.functionColumns(ctx, name) },
-			AcceptCast:      func(key lineage.Read, to row.Kind) bool { return t.acceptConversion(ctx, key, to) },
+// maySelect reports whether the role of a transaction may read some columns. Otherwise they would
+// make a statement fail that works without them.
+func maySelect(ctx context.Context, tx Tx, columns []sqltx.Column) (bool, error) {
+	const sql = `SELECT FROM pg_catalog.pg_attribute WHERE attrelid = pg_catalog.to_regclass($1) AND attname = $2
+		AND pg_catalog.has_column_privilege(attrelid, attnum, 'SELECT')`
+	for _, c := range columns {
+		found, err := tx.Run(ctx, sql, []any{sqltext.QuoteTable(c.Table), c.Origin})
+		if found == 0 || err != nil {
+			return false, err
 		}
 	}
-	return lineage.Parse(s.text, sqltext.DialectOf(t.w.db.Engine()), catalog)
+	return true, nil
 }
 
-// trace completes the description of statement n.
-func (t *tracer) trace(ctx context.Context, n int) error {
-	signature, err := t.db.Signature(ctx, t.w.sql[n].sql)
-	if err != nil {
-		return err
-	}
-	columns, sent, err := t.traceColumns(ctx, n, signature.Columns)
-	if slices.ContainsFunc(columns, t.assumesWrongKey) {
-		t.parsed[n] = t.parse(ctx, t.w.sql[n])
-		columns, sent, err = t.traceColumns(ctx, n, signature.Columns)
-	}
-	if err != nil {
-		return err
-	}
-	t.schema.statements[n].columns = columns
-	t.schema.untraced.Sent = append(t.schema.untraced.Sent, sent...)
-	return t.planKeys(ctx, n)
-}
+// maxAddedKeys bounds the bytes of the added keys of a write. Further rows count as unknown.
+const maxAddedKeys = 16 * mutation.MaxResult
 
-// assumesWrongKey reports whether a table turned out to have another key, such as a unique index.
-func (t *tracer) assumesWrongKey(c tracedColumn) bool {
-	return slices.ContainsFunc(c.reads, func(r tracedRead) bool { return !r.IsAssumed && !isKeyOf(t.schema.tables[r.Table], r.RowKey) })
-}
-
-// traceColumns also returns the stored columns that statement n sends to every caller.
-func (t *tracer) traceColumns(ctx context.Context, n int, result []sqltx.Column) (columns []tracedColumn, sent []sqltx.Column, err error) {
-	for i, reads := range t.parsed[n].Reads(result) {
-		column := tracedColumn{Column: result[i]}
-		for _, r := range reads {
-			r = t.throughFunctions(ctx, r)
-			switch {
-			case r.Origin == "" || exposure.Views(t.shown, "", r.Table) == nil:
-			case r.Form == lineage.Computed, isAskedFor(r) && !t.w.shows(r.Column):
-				sent = append(sent, r.Column)
-			default:
-				if err := t.describeTable(ctx, r.Table); err != nil {
-					return nil, nil, err
-				}
-				r.MayBeReplaced = r.MayBeReplaced || t.isConfusedInJSON(ctx, r)
-				column.reads = append(column.reads, t.withKnowledge(ctx, n, column.Column, r))
-			}
-		}
-		columns = append(columns, column)
+// takeKey returns the columns that the server has added at the end of a row.
+func (out *returned) takeKey(added []sqltx.Column, result *row.Table, r row.Row) (key []narrowing.Key) {
+	if out.sizeOfKeys > maxAddedKeys {
+		return nil
 	}
-	return columns, sent, nil
-}
-
-// isAskedFor reports whether an expression names a column. That is how a statement returns a value
-// that no query shows, such as a new token.
-func isAskedFor(r lineage.Read) bool { return r.IsNamed && r.Form != lineage.Plain }
-
-// returningColumns implements [exposure.Responder.Returning].
-func (w *Write) returningColumns(ctx context.Context, shown *exposure.Columns) (all []sqltx.Column, err error) {
-	schema, err := w.describeReturning(ctx, shown)
-	for _, s := range schema.statements {
-		for _, c := range s.columns {
-			for _, r := range c.reads {
-				r.Name = ""
-				if r.Path == nil {
-					r.Name = c.Name
-				}
-				all = append(all, r.Column)
-			}
-		}
+	first := len(result.Columns) - len(added)
+	for i, c := range added {
+		value := row.AppendJSON(nil, result.Columns[first+i].Type, r[first+i])
+		out.sizeOfKeys += len(value)
+		key = append(key, narrowing.Key{Table: c.Table.String(), Column: c.Origin, Value: value})
 	}
-	return all, err
-}
-
-// untracedColumns implements [exposure.Responder.Untraced].
-func (w *Write) untracedColumns(ctx context.Context, shown *exposure.Columns) (exposure.Untraced, error) {
-	schema, err := w.describeReturning(ctx, shown)
-	return schema.untraced, err
-}
-
-// tracesHiddenColumn reports whether only the audience removes a value that no query shows.
-func (schema *returningSchema) tracesHiddenColumn(w *Write) bool {
-	for _, s := range schema.statements {
-		for _, c := range s.columns {
-			if w.shows(c.Column) && slices.ContainsFunc(c.reads, func(r tracedRead) bool { return !w.shows(r.Column) }) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// hasPlainRows reports whether the values of each table are those of one version of one row.
-func (s tracedStatement) hasPlainRows() bool {
-	rows := map[row.Name]string{}
-	for _, c := range s.columns {
-		for _, r := range c.reads {
-			earlier, isSecond := rows[r.Table]
-			if r.Form != lineage.Plain || r.Row.IsInBranch() || isSecond && (earlier != r.RowID || earlier == "") {
-				return false
-			}
-			rows[r.Table] = r.RowID
-		}
-	}
-	return true
+	return key
 }
 
 // schemaState lets a write start over if a migration has changed the result of a statement.
@@ -238,16 +117,6 @@ func (a *audience) doubtKeys() {
 	}
 }
 
-// dropKeys makes the write start over as it is declared. A repeated subquery may run for rows that
-// the original skips, and so raise an error that the declared statement does not. The result
-// replaces that error, which would be stored as the answer.
-func (a *audience) dropKeys() error {
-	if a.schema != schemaOutdated {
-		a.schema = schemaHasBadKeys
-	}
-	return errors.New("the statement has failed with added keys")
-}
-
 func (a *audience) describeAgain(ctx context.Context) error {
 	a.schema = schemaFresh
 	a.w.returning.Store(nil)
@@ -260,8 +129,8 @@ func (a *audience) describeAgain(ctx context.Context) error {
 	return a.prepareReturning(ctx)
 }
 
-// tracedFor takes the present result of statement n, without added keys. The audience may be nil.
-func (a *audience) tracedFor(n int, result []sqltx.Column) (columns []tracedColumn, err error) {
+// columnsFor takes the present result of statement n, without added keys. The audience may be nil.
+func (a *audience) columnsFor(n int, result []sqltx.Column) (columns []returnedColumn, err error) {
 	if a != nil && a.returning.statements[n].describes(result) {
 		return a.returning.statements[n].columns, nil
 	}
@@ -269,19 +138,13 @@ func (a *audience) tracedFor(n int, result []sqltx.Column) (columns []tracedColu
 		return nil, outdated(feed.ErrAltered)
 	}
 	for _, c := range result { // An earlier statement may have changed the search path.
-		reads := []tracedRead{{Read: lineage.Read{Column: c}}}
-		if a != nil && c.Origin == "" {
-			reads = a.returning.readsNamed(c.Name)
-		}
-		columns = append(columns, tracedColumn{c, reads})
+		columns = append(columns, returnedColumn{Column: c, isReplaced: true})
 	}
 	return columns, nil
 }
 
-func (s tracedStatement) describes(result []sqltx.Column) bool {
-	return slices.EqualFunc(s.columns, result, func(traced tracedColumn, c sqltx.Column) bool {
-		return traced.Name == c.Name && hasSameOrigin(traced.Column, c)
+func (s returningStatement) describes(result []sqltx.Column) bool {
+	return slices.EqualFunc(s.columns, result, func(described returnedColumn, c sqltx.Column) bool {
+		return described.Name == c.Name && described.Table == c.Table && described.Origin == c.Origin
 	})
 }
-
-func hasSameOrigin(a, b sqltx.Column) bool { return a.Table == b.Table && a.Origin == b.Origin }

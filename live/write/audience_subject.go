@@ -35,15 +35,11 @@ type subject struct {
 	sums      []sum
 	// replaced is true for the values that the row may no longer have at the end of the mutation.
 	replaced map[cell]bool
-	// derived are the values of a fresh answer, such as lists, that no stored value need equal.
-	derived []cell
 	// isNew means that the row is known not to have existed before the mutation.
 	isNew bool
 	// filled are the columns that are not NULL after the write. It is nil unless that is a declared
 	// one.
 	filled []string
-	// conversions are those that may have turned the key of another row into this one.
-	conversions []keyConversion
 }
 
 // cell is a column with a value as JSON, or with the hash of a long one.
@@ -217,9 +213,6 @@ func (a *audience) examineEach(ctx context.Context, w witness, subjects []*subje
 // column that may be NULL.
 func (a *audience) admitByValues(subjects []*subject) {
 	if len(a.w.sql) > 1 { // A later statement may have changed the returned values.
-		return
-	}
-	if a.returning != nil && a.returning.statements != nil && !a.returning.statements[0].hasPlainRows() {
 		return
 	}
 	for _, s := range subjects {

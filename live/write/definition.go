@@ -46,6 +46,10 @@ type Definition struct {
 	Conflict bool
 	// WithholdRows keeps the RETURNING rows of SQL from the client, whose result is then null.
 	WithholdRows bool
+	// RevealRows sends those rows to every caller as they are, with hidden columns and whatever the
+	// queries show. Without it or WithholdRows, RETURNING may have only columns of the written
+	// table, which are filtered by their row, and expressions over them, which are not.
+	RevealRows bool
 	// RowSecurity runs SQL under the role and the settings of the actor: see [live.RowSecurity].
 	RowSecurity bool
 	// Unfiltered says that SQL is meant to get past rules and PostgreSQL's policies. It only
@@ -75,6 +79,10 @@ func (d Definition) Check() error {
 		return errors.New("only an update can have a conflict")
 	case d.WithholdRows && d.SQL == nil:
 		return errors.New("only a sql mutation can withhold its rows")
+	case d.RevealRows && d.SQL == nil:
+		return errors.New("only a sql mutation can reveal its rows")
+	case d.RevealRows && d.WithholdRows:
+		return errors.New("it cannot both reveal and withhold its rows")
 	case d.RowSecurity && d.SQL == nil:
 		return errors.New("only a sql mutation has row_security: set it on the entity")
 	case d.Unfiltered && d.SQL == nil:

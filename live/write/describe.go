@@ -168,7 +168,7 @@ func (w *Write) Inspect(ctx context.Context) (Description, error) {
 		}
 		var columns []row.Column
 		for _, c := range signature.Columns {
-			if w.shows(c) {
+			if w.returns(c) {
 				columns = append(columns, c.Column)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf16"
 
+	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/rejection"
@@ -30,11 +31,22 @@ func (w *Write) shows(c sqltx.Column) bool {
 	return w.shown == nil || c.Key || c.Origin == "" || w.shown(w.def.Entity, c.Table, c.Origin)
 }
 
+// returns reports whether any caller may get a RETURNING column.
+func (w *Write) returns(c sqltx.Column) bool { return w.def.RevealRows || w.shows(c) }
+
 // shownColumns is not part of the plan, because queries may be declared at any time.
 func (w *Write) shownColumns(p *plan) []int {
 	return slices.DeleteFunc(slices.Clone(p.seen.Columns), func(i int) bool {
 		return !w.shows(sqltx.Column{Table: w.table, Origin: p.table.Columns[i].Name, Key: slices.Contains(p.table.Key, i)})
 	})
+}
+
+// checkResponses implements [exposure.Responder.Check].
+func (w *Write) checkResponses(ctx context.Context, shown *exposure.Columns) error {
+	if err := w.checkReturning(ctx); err != nil {
+		return err
+	}
+	return w.checkWhere(ctx, shown)
 }
 
 // Violated is the [mutation.Mutation.Violated] of the write.
@@ -76,8 +88,8 @@ func (w *Write) mayName(c sqltx.Column) bool {
 // returned collects the RETURNING rows of a write's statements.
 type returned struct {
 	rows []json.RawMessage // nil if no statement has any to return
-	size int
-	keys keyCache
+	// size is that of the rows in bytes, and sizeOfKeys that of their added keys.
+	size, sizeOfKeys int
 }
 
 // maxReturnedRow is the size above which a row is rejected unread. It is far above the limit of the
@@ -93,18 +105,18 @@ type statementResult struct {
 }
 
 func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s *statementResult, out *returned) error {
-	traced, err := audienceOf(ctx).tracedFor(s.position, s.columns[:len(s.columns)-len(s.added)])
+	described, err := audienceOf(ctx).columnsFor(s.position, s.columns[:len(s.columns)-len(s.added)])
 	if err != nil {
 		return err
 	}
 	q.Table = &row.Table{Engine: w.db.Engine()}
 	var shown []int
-	var origins []tracedColumn
+	var origins []returnedColumn
 	for i, c := range s.columns {
 		q.Table.Columns = append(q.Table.Columns, row.Column{Name: c.Name, Type: withoutLabels(c.Type)})
-		if i < len(traced) && w.shows(c) {
+		if i < len(described) && w.returns(c) {
 			shown = append(shown, i)
-			origins = append(origins, traced[i])
+			origins = append(origins, described[i])
 		}
 	}
 	if out.rows == nil {
@@ -121,12 +133,12 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 		out.size += len(text) + 1
 		out.rows = append(out.rows, text)
 		if a := audienceOf(ctx); a != nil {
-			keys := out.keys.take(s.added, q.Table, r)
+			keys := out.takeKey(s.added, q.Table, r)
 			a.returned = append(a.returned, returnedRow{origins, keys, s.in})
 		}
 		return err
 	}}
-	if len(shown) == len(traced) { // A hidden column may have any size.
+	if len(shown) == len(described) { // A hidden column may have any size.
 		sink.RowLimit = func() int { return maxReturnedRow }
 	}
 	err = tx.Each(ctx, q, sink)
@@ -139,9 +151,9 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 
 // inResponseOrder orders columns as a projection writes them. Only the position tells apart two
 // members of a row that have the same name.
-func inResponseOrder(columns []tracedColumn) []tracedColumn {
+func inResponseOrder(columns []returnedColumn) []returnedColumn {
 	// The sort is not stable, so it has to be the same one as in [row.NewProjection].
-	return slices.SortedFunc(slices.Values(columns), func(a, b tracedColumn) int {
+	return slices.SortedFunc(slices.Values(columns), func(a, b returnedColumn) int {
 		return slices.Compare(utf16.Encode([]rune(a.Name)), utf16.Encode([]rune(b.Name)))
 	})
 }

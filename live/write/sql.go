@@ -16,17 +16,16 @@ import (
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write/internal/lineage"
 )
 
 // statement is a statement of SQL whose parameters have numbers.
 type statement struct {
-	text      string // with the names of its parameters
+	outline   *outline
 	sql       string
 	params    []string // by number, beginning with 1
 	returning bool     // it has the keyword RETURNING, and clients get its rows
 	// added are the columns at the end of its result that only the server reads.
-	added []lineage.Key
+	added []sqltx.Column
 }
 
 // parse numbers the parameters of a statement, and leaves the rest as it is written.
@@ -60,7 +59,7 @@ func parse(text string, engine row.Engine) (statement, error) {
 			s.returning = true
 		}
 	}
-	s.text = text
+	s.outline = outlineOf(text, sqltext.DialectOf(engine))
 	s.sql = out.String() + text[copied:]
 	return s, nil
 }
@@ -114,9 +113,6 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, result, &out)
 		} else {
 			_, err = tx.Run(ctx, s.sql, args)
-		}
-		if err != nil && s.keysMayCause(err) && !isTemporary(ctx, tx, err) {
-			return nil, audienceOf(ctx).dropKeys()
 		}
 		if !w.dialect().TypedParams { // PostgreSQL has just accepted the statement itself
 			err = outdated(err)

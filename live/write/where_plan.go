@@ -120,8 +120,8 @@ func (m *matcher) prepare(ctx context.Context) (*compiledWhere, error) {
 // errExposes marks a condition that would tell more than the queries do.
 var errExposes = fmt.Errorf("%w: where", query.ErrDefinition)
 
-// checkWhere implements [exposure.Responder.CheckWhere]. It takes every guard to allow, since those
-// are asked for each call.
+// checkWhere fails if a count would tell more than the queries do. It takes every guard to allow,
+// since those are asked for each call.
 func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 	var unknown error
 	isOpen := func(v *exposure.View, harmless plans.Harmless) bool {

@@ -173,6 +173,9 @@ func New(name string, def Definition, entity live.Entity, db feed.Database) (*Wr
 		s.returning = s.returning && !def.WithholdRows
 		w.sql = append(w.sql, s)
 	}
+	if err := def.CheckReturning(db.Engine()); err != nil {
+		return refuse("%v", err)
+	}
 	return w, nil
 }
 
@@ -183,8 +186,8 @@ func newWrite(name string, def Definition, entity live.Entity, db feed.Database)
 	}
 	w := &Write{name: name, def: def, entity: entity, db: db, table: row.ParseName(db.Engine(), entity.From)}
 	*exposure.ResponderOf(w) = exposure.Responder{
-		Respond: w.respond, Returning: w.returningColumns, Untraced: w.untracedColumns,
-		Needs: w.needs, CheckWhere: w.checkWhere, HiddenByPolicy: w.hiddenByPolicy,
+		Respond: w.respond, Returning: w.returningColumns,
+		Needs: w.needs, Check: w.checkResponses, HiddenByPolicy: w.hiddenByPolicy,
 	}
 	w.whole = w
 	return w

@@ -44,7 +44,7 @@ func (ms *Mutations) check(ctx context.Context) error {
 func (ms *Mutations) checkOne(ctx context.Context, d *declared, shown *exposure.Columns) error {
 	err := d.prepare(ctx)
 	if err == nil && d.write != nil {
-		err = exposure.ResponderOf(d.write).CheckWhere(ctx, shown)
+		err = exposure.ResponderOf(d.write).Check(ctx, shown)
 	}
 	for _, wrong := range []error{query.ErrDefinition, feed.ErrNoTable, feed.ErrTableUnfit, feed.ErrStatement} {
 		if errors.Is(err, wrong) {

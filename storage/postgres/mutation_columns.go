@@ -17,17 +17,15 @@ import (
 )
 
 // storedColumns looks up the pairs of table and column number that a query selects, ordered by its
-// third column. A pair that names no column gives the zero value. User-defined objects have OIDs
-// from 16384.
+// third column. A pair that names no column gives the zero value.
 func storedColumns(ctx context.Context, conn *pgx.Conn, pairs string, args ...any) ([]sqltx.Column, error) {
 	rows, _ := conn.Query(ctx, `SELECT coalesce(nspname, ''), coalesce(relname, ''), coalesce(attname, ''), `+notNullSQL+` IS TRUE,
-			EXISTS (SELECT FROM pg_constraint WHERE conrelid = p.rel AND contype = 'p' AND p.num = ANY (conkey)),
-			(attcollation >= 16384) IS TRUE
+			EXISTS (SELECT FROM pg_constraint WHERE conrelid = p.rel AND contype = 'p' AND p.num = ANY (conkey))
 		FROM (`+pairs+`) AS p (rel, num, ord) LEFT JOIN pg_attribute a ON attrelid = p.rel AND attnum = p.num
 		LEFT JOIN pg_class c ON c.oid = coalesce(pg_partition_root(attrelid)::oid, attrelid)
 		LEFT JOIN pg_namespace n ON n.oid = relnamespace ORDER BY p.ord`, append([]any{pgx.QueryExecModeExec}, args...)...)
 	return pgx.CollectRows(rows, func(r pgx.CollectableRow) (c sqltx.Column, err error) {
-		err = r.Scan(&c.Table.Schema, &c.Table.Table, &c.Origin, &c.NotNull, &c.Key, &c.HasCustomCollation)
+		err = r.Scan(&c.Table.Schema, &c.Table.Table, &c.Origin, &c.NotNull, &c.Key)
 		return c, err
 	})
 }

@@ -60,8 +60,6 @@ func (c *conn) storedColumn(table, name string) (out sqltx.Column, err error) {
 	if len(found) > 0 {
 		out = sqltx.Column{Table: row.Name{Schema: "main", Table: table}, Origin: name, Key: found[0][0].Bool()}
 		out.NotNull = out.Key || found[0][1].Bool()
-		_, collation, _, _, _, unknown := c.TableColumnMetadata("main", table, name)
-		out.HasCustomCollation = unknown != nil || !strings.EqualFold(collation, "BINARY")
 	}
 	return out, err
 }

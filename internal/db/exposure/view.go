@@ -107,25 +107,16 @@ type Need struct {
 	AssumedSecrets []string
 }
 
-// Untraced has the stored columns in RETURNING rows that cannot be judged by their own rows.
-type Untraced struct {
-	// Omitted go only to the users who can query all rows, and Sent go to all.
-	Omitted, Sent []sqltx.Column
-	// Assumed may be behind a value of unknown origin, whose name each of them has.
-	Assumed []sqltx.Column
-}
-
 // Responder is what a declared write offers to Tidewire's other packages.
 type Responder struct {
 	// Respond makes an attempt at the write, and limits its answer or conflict to what the actor
 	// can query.
 	Respond func(ctx context.Context, shown *Columns, c *mutation.Call, attempt Attempt) (mutation.Answer, error)
 	// Returning has the stored columns by which RETURNING rows are filtered. Each has the name of
-	// its column in the result, or none if it is inside JSON.
+	// its column in the result.
 	Returning func(ctx context.Context, shown *Columns) ([]sqltx.Column, error)
-	Untraced  func(ctx context.Context, shown *Columns) (Untraced, error)
-	// CheckWhere fails if the count of a where would tell more than the queries do.
-	CheckWhere func(ctx context.Context, shown *Columns) error
+	// Check fails if RETURNING or the count of a where would tell more than the queries do.
+	Check func(ctx context.Context, shown *Columns) error
 	// Needs says what it takes to find the write's rows in each view that the caller wants.
 	Needs func(ctx context.Context, shown *Columns, wants func(*View) bool) []Need
 	// HiddenByPolicy names the columns whose declared values make the new row of an update fail

@@ -95,16 +95,6 @@ type Column struct {
 	Table  row.Name
 	Origin string
 	Key    bool
-	// HasCustomCollation means that the stored column may take different texts for equal: its
-	// collation is a user-defined one in PostgreSQL, or is not BINARY in SQLite.
-	HasCustomCollation bool
-	// RowID tells the mentions of a table in a statement apart. It is empty if that is unknown.
-	RowID string
-}
-
-// IsOfSameRow reports whether two columns are known to come from one stored row.
-func (c Column) IsOfSameRow(other Column) bool {
-	return c.RowID != "" && c.RowID == other.RowID && c.Table == other.Table
 }
 
 // Signature holds a statement's parameter types, if the database has them, and result columns.

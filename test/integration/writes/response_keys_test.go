@@ -23,10 +23,8 @@ func TestResponsesJudgeARowWhoseKeyIsNotReturned(t *testing.T) {
 		if w.kind != onSQLite {
 			statements = append(statements,
 				"UPDATE people SET name = 'x' RETURNING CAST(salary AS integer)",
-				"UPDATE people SET name = 'x' FROM (SELECT id, salary FROM people FOR UPDATE) was WHERE was.id = people.id RETURNING was.salary",
 				`UPDATE ONLY public.people "P" SET name = 'x' RETURNING "P".salary`,
-				"UPDATE people SET name = 'x' FROM people old WHERE old.id = people.id RETURNING old.salary",
-				"UPDATE people p SET name = 'x' FROM teams t JOIN people q ON q.team = t.id WHERE q.id = p.id RETURNING q.salary")
+				"UPDATE people p SET name = 'x' FROM teams t JOIN people q ON q.team = t.id WHERE q.id = p.id RETURNING p.salary")
 		}
 		for _, sql := range statements {
 			name := w.declare(tidewire.Write{SQL: []string{sql}, RowSecurity: w.kind == onPolicies && !strings.Contains(sql, "teams")})
@@ -53,24 +51,6 @@ func TestResponsesNeedNoGrantOnAKeyThatIsNotReturned(t *testing.T) {
 	w.want("SELECT name FROM people", "'second'")
 }
 
-// SQLite describes a scalar subquery as the column that it selects.
-func TestResponsesTakeNoKeyFromASubquery(t *testing.T) {
-	testenv.Rare(t)
-	onEach(t, func(t *testing.T, w *world) {
-		w.createStaff()
-		w.exec("INSERT INTO people (id, owner) VALUES (2, 'bob'); CREATE TABLE offices (code integer PRIMARY KEY, name text)")
-		w.serveStaff(ownPayroll)
-		check(w.node.Entity(tidewire.Entity{Name: "office", From: "offices"}))
-		for _, subquery := range []string{"SELECT name FROM offices WHERE code = team", "SELECT id FROM people WHERE id = 2"} {
-			sql := "UPDATE people SET name = 'x' WHERE id = 1 RETURNING name, salary, (" + subquery + ") AS other"
-			name := w.declare(tidewire.Write{SQL: []string{sql}})
-			for _, user := range []string{"ann", "bob"} {
-				w.wantSalary(user+": "+subquery, w.post(user, name, "", `{}`), user == "ann")
-			}
-		}
-	})
-}
-
 func TestResponsesKeepWhatFollowsFromAStatement(t *testing.T) {
 	testenv.Rare(t)
 	onEach(t, func(t *testing.T, w *world) {
@@ -93,9 +73,9 @@ func TestResponsesKeepWhatFollowsFromAStatement(t *testing.T) {
 			"INSERT INTO people (id, salary) VALUES (2, $n) ON CONFLICT (id) DO UPDATE SET name = 'x' RETURNING salary":               `[{}]`,
 		}
 		if w.kind != onSQLite {
-			cases["UPDATE people p SET salary = $n FROM people was WHERE p.id = 2 AND was.id = 2 RETURNING was.salary"] = `[{}]`
+			cases["UPDATE people p SET salary = $n FROM people was WHERE p.id = 2 AND was.id = 2 RETURNING p.salary"] = `[{"salary":9002}]`
 			cases[`WITH own AS (UPDATE people SET name = 'y' WHERE id = 1 RETURNING salary)
-				UPDATE people SET team = $n FROM own WHERE id = 2 RETURNING own.salary, team`] = `[{"salary":7001,"team":9002}]`
+				UPDATE people SET team = $n FROM own WHERE id = 2 RETURNING people.salary, team`] = `[{"team":9002}]`
 		}
 		for sql, want := range cases {
 			w.exec(annAndBob)

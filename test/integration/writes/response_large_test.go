@@ -73,49 +73,6 @@ func (w *world) wantEveryThird(sql string, rows int) {
 	}
 }
 
-func TestResponsesKeepTheDistinctValuesOfManyRows(t *testing.T) {
-	testenv.Rare(t)
-	onEach(t, func(t *testing.T, w *world) {
-		w.createStaff()
-		w.serveStaff(ownPayroll)
-		w.serveParts("parts", "id", inOwnTeam)
-		w.fillParts("parts", 10_010)
-		w.exec("UPDATE parts SET team = 2, note = 'other' WHERE id = 5")
-		list := w.spelled("(SELECT json_agg(DISTINCT note) ")
-		for rest, reader := range map[string]string{
-			"FROM parts p WHERE p.team = 1)":          "ann",
-			"FILTER (WHERE p.team = 1) FROM parts p)": "ann",
-			"FROM parts)": "nobody",
-		} {
-			name := w.declare(tidewire.Write{SQL: []string{renameAnn + list + rest}})
-			for _, user := range []string{"ann", "bob"} {
-				got := w.post(user, name, "", "{}")
-				if strings.Contains(got, "private") != (user == reader) {
-					t.Errorf("%s: %s got %s, want the list for %s", rest, user, got, reader)
-				}
-			}
-		}
-	})
-}
-
-func TestResponsesJudgeALongListForABoundedNumberOfValues(t *testing.T) {
-	testenv.Rare(t)
-	t.Parallel()
-	w := newWorld(t, onPostgres, nil)
-	w.createStaff()
-	w.serveStaff(ownPayroll)
-	w.serveParts("parts", "id", inOwnTeam)
-	name := w.declare(tidewire.Write{SQL: []string{"UPDATE parts SET n = 1 WHERE id <= 20 " +
-		"RETURNING (SELECT jsonb_agg(jsonb_build_object('code', code)) FROM parts p) -> id AS next"}})
-	for rows, want := range map[int]int{30: 20, 1000: 4} {
-		w.fillParts("parts", rows)
-		got := w.post("ann", name, "", "{}")
-		if strings.Count(got, `"code"`) != want {
-			t.Errorf("got %s from %d rows, want %d codes", got, rows, want)
-		}
-	}
-}
-
 // BenchmarkLargeResponses compares a table under a rule with an equal one that everybody can query.
 func BenchmarkLargeResponses(b *testing.B) {
 	const update = "UPDATE parts SET n = 1 RETURNING "
@@ -130,7 +87,6 @@ func BenchmarkLargeResponses(b *testing.B) {
 			{"pairs", "id, code", update + "note", 2000},
 			{"dated", "id, made", update + "note", 2000},
 			{"deleted", "id", "DELETE FROM parts RETURNING id, note", 3000},
-			{"nested", "id", update + "(SELECT json_agg(DISTINCT note) FROM parts p) AS notes", 1000},
 		} {
 			b.Run(kind+"/"+c.name, func(b *testing.B) {
 				w := newWorld(b, kind, nil)
@@ -156,7 +112,7 @@ func BenchmarkLargeResponses(b *testing.B) {
 
 // timer returns a function that fills a table and times a statement over it.
 func (w *world) timer(table, sql string, rows int) func() time.Duration {
-	name := w.declare(tidewire.Write{SQL: []string{strings.ReplaceAll(w.spelled(sql), "parts", table)}})
+	name := w.declare(tidewire.Write{SQL: []string{strings.ReplaceAll(sql, "parts", table)}})
 	return func() time.Duration {
 		w.fillParts(table, rows)
 		began := time.Now()

@@ -80,29 +80,3 @@ func TestWhereProbesNoColumnOfAQueryThatLimitsItsInput(t *testing.T) {
 		}
 	})
 }
-
-func TestResponsesJudgeEachSideOfASelfJoinByItsOwnKey(t *testing.T) {
-	testenv.Rare(t)
-	t.Parallel()
-	w := newWorld(t, onPostgres, nil)
-	w.createStaff()
-	w.exec("INSERT INTO people (id, owner, team, salary) VALUES (2, 'bob', NULL, 9002)")
-	for _, payroll := range []tidewire.Query{ownPayroll, payrollWhere("team = $team")} {
-		w.serveStaff(payroll)
-		for _, list := range []string{
-			"p.id, p.team, p.salary, boss.id AS boss, boss.salary AS pay",
-			`BOSS.id AS boss, coalesce(1, 2), ("boss".salary) AS pay, p.*`,
-			"p.*, boss.id AS boss, boss.salary AS pay",
-			"p.id, p.salary, boss.salary AS pay",
-			"boss.id, p.salary, boss.salary AS pay",
-			`P.salary, "boss".salary AS pay`,
-			"boss.*, p.*",
-			"*",
-		} {
-			name := w.declare(tidewire.Write{SQL: []string{"UPDATE people p SET name = 'x' FROM people boss WHERE p.id = 1 AND boss.id = 2 RETURNING " + list}})
-			if got := w.post("ann", name, "", `{}`); !strings.Contains(got, salary) || strings.Contains(got, ":9002") {
-				t.Errorf("%s: got %s, want only her own salary", list, got)
-			}
-		}
-	}
-}

@@ -44,15 +44,6 @@ func TestResponsesAreTheSameIfTheyAreJudgedAfterTheCommit(t *testing.T) {
 				"UPDATE teams SET boss = boss WHERE id = 1 RETURNING id, boss AS salary",
 			}})
 			w.wantSalary("one name in two statements", w.post("ann", both, "", `{}`), true)
-			if kind == onSQLite {
-				return
-			}
-			list := w.declare(tidewire.Write{SQL: []string{
-				"WITH i AS (INSERT INTO people (id) SELECT max(id) + 1 FROM people RETURNING salary) SELECT '' AS name, json_agg(i) FROM i",
-			}})
-			for _, user := range []string{"ann", "bob"} {
-				w.wantSalary(user+"'s list", w.post(user, list, "", `{}`), user == "ann")
-			}
 		})
 	}
 }

@@ -21,7 +21,7 @@ func Advise(cfg config.Config) (all []finding.Finding) {
 	for _, m := range plainWrites(cfg) {
 		all = append(all, probingWrite(cfg, m)...)
 	}
-	return append(all, Returned(cfg)...)
+	return append(all, ReturnedBySecondEntities(cfg)...)
 }
 
 // entityNamed returns the zero value if there is no such entity.

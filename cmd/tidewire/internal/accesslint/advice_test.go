@@ -98,21 +98,3 @@ func TestShortByThatBothEntitiesHave(t *testing.T) {
 		wantSuffix(t, name, advise(config.Query{Entity: "person", Include: map[string]config.Include{"x": c.include}}, config.Mutation{}), c.want)
 	}
 }
-
-func TestReturnedRows(t *testing.T) {
-	for sql, want := range map[string]string{
-		"INSERT INTO invites (email) VALUES ($e) RETURNING *":                          "returns *",
-		"DELETE FROM invites i RETURNING id, i.*":                                      "returns *",
-		"WITH w AS (DELETE FROM invites RETURNING *) SELECT * FROM w":                  "returns *",
-		"UPDATE staff SET name = $n RETURNING id, salary + 0 AS s":                     "hidden column salary",
-		"UPDATE tags SET n = 1 FROM staff s RETURNING s.salary":                        "hidden column salary",
-		"UPDATE OR ABORT main.teams SET name = $n RETURNING budget":                    "hidden column budget",
-		"INSERT INTO teams VALUES (1) ON CONFLICT DO UPDATE SET n = 1 RETURNING n":     "hidden column n",
-		"UPDATE staff AS s SET name = $n RETURNING to_jsonb(s)":                        "whole row of staff",
-		"UPDATE teams SET budget = 1 RETURNING id, name::text, 2 * 3 AS n, count(*)":   "",
-		"UPDATE staff SET salary = salary * 2 WHERE name = 'RETURNING *' RETURNING id": "",
-	} {
-		wantSuffix(t, sql, advise(config.Query{}, config.Mutation{SQL: []string{sql}}), want)
-		wantSuffix(t, sql, advise(config.Query{}, config.Mutation{SQL: []string{sql}, WithholdRows: true}), "")
-	}
-}

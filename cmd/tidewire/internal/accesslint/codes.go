@@ -33,7 +33,6 @@ const (
 	CodeIgnoresActor  = "RULE_IGNORES_ACTOR"
 	CodeSuspect       = "CONDITION_SUSPECT"
 	CodeProbe         = "HIDDEN_DATA_PROBE"
-	CodeReturning     = "RETURNING_UNRESTRICTED"
 	CodeInclude       = "INCLUDE_AMBIGUOUS"
 	CodeRace          = "RULE_WITHOUT_STRICT"
 	CodeUniqueInput   = "UNIQUE_INPUT_NOT_HIDDEN"

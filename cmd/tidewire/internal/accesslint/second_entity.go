@@ -9,9 +9,9 @@ import (
 	"github.com/tidewire/tidewire/internal/finding"
 )
 
-// returnedBySecondEntities names each entity that only writes use, and whose responses have a
+// ReturnedBySecondEntities names each entity that only writes use, and whose responses have a
 // column that another entity over its table hides. No query limits the columns of such an entity.
-func returnedBySecondEntities(cfg config.Config) (found []finding.Finding) {
+func ReturnedBySecondEntities(cfg config.Config) (found []finding.Finding) {
 	writes := cfg.PlainWrites()
 	for _, e := range cfg.Entities {
 		returnsRows := slices.ContainsFunc(writes, func(m config.Mutation) bool { return m.Entity == e.Name && !m.Delete })

@@ -100,7 +100,7 @@ func TestEntityForWritesAloneMustNotReturnWhatAnotherHides(t *testing.T) {
 	} {
 		c.counter.Name, c.counter.From = "counter", "tickets"
 		cfg := config.Config{Entities: []config.Entity{ticket, c.counter}, Queries: c.queries, Mutations: []config.Mutation{vote}}
-		if got := accesslint.Returned(cfg); len(got) > 0 != c.warns {
+		if got := accesslint.ReturnedBySecondEntities(cfg); len(got) > 0 != c.warns {
 			t.Errorf("%+v: the warnings are %v", c, got)
 		}
 	}

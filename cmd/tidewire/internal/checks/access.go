@@ -102,7 +102,7 @@ func OpensAccess(f finding.Finding) bool {
 
 // MayBeIntended reports whether a warning passes even `tidewire doctor --strict`.
 func MayBeIntended(f finding.Finding) bool {
-	return f.Code == accesslint.CodeProbe || f.Code == accesslint.CodeReturning || f.Code == accesslint.CodeInclude ||
+	return f.Code == accesslint.CodeProbe || f.Code == accesslint.CodeInclude ||
 		f.Code == accesslint.CodeUniqueInput || f.Code == accesslint.CodeRace || f.Code == accesslint.CodeAssumedSecret ||
 		f.Code == accesslint.CodeTextDenyList || f.Code == accesslint.CodeQuotedParameter
 }

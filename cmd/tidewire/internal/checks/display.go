@@ -88,7 +88,7 @@ func LogTo(log *slog.Logger) func(finding.Finding) {
 		switch f.Code {
 		case accesslint.CodeUnruled:
 			f.Log(log.With("mutation", f.Subject), "mutation writes without a rule")
-		case accesslint.CodeReturning, accesslint.CodeSecondEntity:
+		case accesslint.CodeSecondEntity:
 			f.Log(log, "mutation may return private data")
 		case server.CodeTimeMismatch:
 			f.Log(log, "mutation may be declared incorrectly")

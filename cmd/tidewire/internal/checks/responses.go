@@ -3,34 +3,25 @@ package checks
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
-	"github.com/tidewire/tidewire/internal/db/exposure"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// responses warns where the server cannot tell what the user of a mutation can query.
+// responses warns of inputs that look like secrets, but that responses do not treat as such.
 func (x *examination) responses(ctx context.Context) {
 	var updated []string
 	for _, m := range x.declared.Mutations {
 		if m.Write == nil {
 			continue
 		}
-		untraced, err := exposure.ResponderOf(m.Write).Untraced(ctx, x.declared.Exposure)
-		if err != nil && !slices.Contains(x.failing, m.Name) {
-			x.unknown(accesslint.CodeReturning, m.Name, fmt.Sprintf("mutation %q: cannot check what it returns: %v", m.Name, err),
-				"check that the database is available and its schema matches the mutation")
-		}
-		x.untracedReturning(ctx, m.Mutation, untraced)
 		for _, w := range m.PlainWrites() {
 			if w.Update != nil {
 				updated = append(updated, w.Entity)
@@ -43,43 +34,6 @@ func (x *examination) responses(ctx context.Context) {
 			x.uniqueInputs(q, unique)
 		}
 	}
-}
-
-func (x *examination) untracedReturning(ctx context.Context, m config.Mutation, untraced exposure.Untraced) {
-	if names := x.restricted(ctx, m, untraced.Omitted); names != "" {
-		x.warn(accesslint.CodeReturning, m.Name,
-			fmt.Sprintf("mutation %q: it returns %s without the row's key, so only users who can query all rows get that", m.Name, names),
-			"select the primary key beside it in each subquery")
-	}
-	assumed := map[string][]sqltx.Column{}
-	for _, c := range untraced.Assumed {
-		assumed[c.Name] = append(assumed[c.Name], c)
-	}
-	for _, value := range slices.Sorted(maps.Keys(assumed)) {
-		if names := x.restricted(ctx, m, assumed[value]); names != "" {
-			x.warn(accesslint.CodeReturning, m.Name,
-				fmt.Sprintf("mutation %q: the origin of %q is unknown, so only users who can query %s of all rows get it", m.Name, value, names),
-				"name the columns of subqueries with AS, and read tables instead of deeply nested views")
-		}
-	}
-	if names := x.restricted(ctx, m, untraced.Sent); names != "" {
-		x.warn(accesslint.CodeReturning, m.Name,
-			fmt.Sprintf("mutation %q: every caller gets its expression or view over %s, whatever the queries show them", m.Name, names),
-			"unless that is intended, return plain columns of the table, which the server filters, or make the view that they come from select the table's key")
-	}
-}
-
-// restricted lists the columns that some callers of a mutation cannot query of some rows.
-func (x *examination) restricted(ctx context.Context, m config.Mutation, columns []sqltx.Column) string {
-	var names []string
-	for _, c := range columns {
-		table, _ := x.db.Table(ctx, c.Table) // Without it, rows with NULL do not count.
-		if !c.Key && !accesslint.AlwaysReturnedBySQL(x.cfg, m, c.Table.Table, c.Origin, table) {
-			names = append(names, c.Table.Table+"."+c.Origin)
-		}
-	}
-	slices.Sort(names)
-	return strings.Join(slices.Compact(names), ", ")
 }
 
 // uniqueInputs warns of a query that finds rows by a value which may be meant as a secret.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/inputs"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/forwarded"
 	"github.com/tidewire/tidewire/live/query"
@@ -265,8 +266,17 @@ func (c *Config) checkMutations() error {
 			return refuse("unfiltered needs sql: for other writes, set it on the entity")
 		case m.WithholdRows && len(m.SQL) == 0:
 			return refuse("withhold_rows needs sql: to keep columns of an entity from clients, use its hide")
+		case m.RevealRows && len(m.SQL) == 0:
+			return refuse("reveal_rows needs sql: other writes return the columns that queries show")
+		case m.RevealRows && m.WithholdRows:
+			return refuse("reveal_rows contradicts withhold_rows: remove one of them")
 		case !slices.Contains([]string{"", lastWriteWins, ServerWins}, m.Conflict):
 			return refuse("conflict is %q, want %s or %s", m.Conflict, lastWriteWins, ServerWins)
+		}
+		if engine, _, known := dburl.Parse(string(c.Database)); known && !sqldialect.Of(engine).NoReturning {
+			if err := m.Definition().CheckReturning(engine); err != nil {
+				return refuse("%v", err)
+			}
 		}
 		if m.Upsert != nil || m.Increment != nil || m.Decrement != nil || m.Where != "" || len(m.Steps)+len(m.On)+len(m.InsertOnly)+len(m.MayHide) > 0 {
 			if err := m.Definition().Check(); err != nil {

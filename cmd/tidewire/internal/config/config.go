@@ -205,6 +205,7 @@ type Mutation struct {
 	Webhooks []string      `koanf:"webhooks" yaml:"webhooks,omitempty"`
 
 	WithholdRows bool `koanf:"withhold_rows" yaml:"withhold_rows,omitempty"`
+	RevealRows   bool `koanf:"reveal_rows" yaml:"reveal_rows,omitempty"`
 	RowSecurity  bool `koanf:"row_security" yaml:"row_security,omitempty"`
 	Unfiltered   bool `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
 }
@@ -220,7 +221,8 @@ func (m Mutation) Definition() *tidewire.Write {
 		Entity: m.Entity, Insert: m.Insert, Update: m.Update, Delete: m.Delete, SQL: NoneIsNil(m.SQL),
 		Decrement: m.Decrement, Where: m.Where, MayHide: NoneIsNil(m.MayHide),
 		Upsert: m.Upsert, On: NoneIsNil(m.On), InsertOnly: NoneIsNil(m.InsertOnly), Increment: m.Increment, Steps: m.steps(),
-		Conflict: m.Conflict == ServerWins, WithholdRows: m.WithholdRows, RowSecurity: m.RowSecurity, Unfiltered: m.Unfiltered,
+		Conflict: m.Conflict == ServerWins, RowSecurity: m.RowSecurity, Unfiltered: m.Unfiltered,
+		WithholdRows: m.WithholdRows, RevealRows: m.RevealRows,
 	}
 }
 

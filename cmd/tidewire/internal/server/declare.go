@@ -246,7 +246,7 @@ func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewir
 	m.Write = m.blank()
 	err = m.Write.Prepare(ctx)
 	if err == nil {
-		err = exposure.ResponderOf(m.Write).CheckWhere(ctx, rowguard.LinkOf(node).Exposure)
+		err = exposure.ResponderOf(m.Write).Check(ctx, rowguard.LinkOf(node).Exposure)
 	}
 	if err != nil {
 		return markOutage(db, err)
