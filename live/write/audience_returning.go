@@ -2,6 +2,7 @@ package write
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
@@ -10,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/internal/narrowing"
 	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
@@ -20,6 +22,9 @@ func (a *audience) prepareReturning(ctx context.Context) (err error) {
 	views := exposure.Count(a.shown)
 	if described == nil || described.version != version || described.views != views {
 		described, err = a.w.describeReturning(ctx, a.shown)
+		if errors.Is(err, query.ErrDefinition) {
+			return err
+		}
 		if err != nil {
 			return outdated(catalogError(ctx, err))
 		}

@@ -40,8 +40,10 @@ func TestReturningIsCheckedAgainstTheSchema(t *testing.T) {
 	onEach(t, func(t *testing.T, w *world) {
 		w.createStaff()
 		w.exec("CREATE VIEW pay AS SELECT id, name, salary FROM people")
-		cases := map[string]string{"UPDATE pay SET name = 'x' RETURNING salary": "salary of the view pay"}
+		const ofView = "UPDATE pay SET name = 'x' RETURNING salary"
+		cases := map[string]string{ofView: "salary of the view pay"}
 		if w.kind == onSQLite {
+			cases[ofView] = "view" // SQLite's own check of the statement comes first.
 			w.exec("CREATE TRIGGER renames INSTEAD OF UPDATE ON pay BEGIN UPDATE people SET name = NEW.name; END")
 		} else {
 			cases["UPDATE people SET name = 'x' RETURNING to_jsonb(people)"] = "to_jsonb(people), which has a whole row"
