@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,9 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/joho/godotenv"
+	"github.com/compose-spec/compose-go/v2/dotenv"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 )
@@ -29,8 +30,10 @@ type envFiles struct {
 // envValue is a variable of a file.
 type envValue struct {
 	text, file string
-	incomplete bool // it refers to a name that is not set
 }
+
+// unsetMarker stands in a value for a name that is not set. No variable can contain it.
+const unsetMarker = "\x00"
 
 // readEnvFiles reads the files that exist.
 func readEnvFiles(getenv func(string) string, dir string, names []string) (*envFiles, error) {
@@ -46,48 +49,47 @@ func readEnvFiles(getenv func(string) string, dir string, names []string) (*envF
 		if err != nil {
 			return nil, err
 		}
-		found, err := e.parse(name, bytes.TrimPrefix(data, []byte("\ufeff")))
+		found, err := e.parse(name, strings.TrimPrefix(string(data), "\ufeff"))
 		if err != nil { // it quotes the file, secrets included
-			return nil, config.Errorf("env_file: %s has a line that is not NAME=value, or an unclosed quote", name)
+			return nil, config.Errorf("env_file: %s has a line that is not NAME=value, an unclosed quote, or an invalid ${…}", name)
 		}
 		maps.Copy(e.values, found)
 	}
 	return e, nil
 }
 
-var (
-	envReference = regexp.MustCompile(`\$\(?\{?([A-Z0-9_]+)`)
-	envMarker    = regexp.MustCompile("\x00[A-Z0-9_]+\x00")
-)
+// envComment matches an assignment with its comment. As in the dotenv libraries of Node, PHP and
+// Ruby, any # outside quotes begins one. The parser alone would keep it in V=a#b and in V= # text.
+var envComment = regexp.MustCompile(`(?m)^([^#=:\n]*[=:][ \t]*(?:"(?:\\.|[^"\\])*"|'[^']*'|[^#\n]*))(?:#.*)?`)
 
-// parse returns the variables of one file. The parser replaces $NAME with the value of an earlier
-// line, or silently with nothing. So each name is first defined as a marker: those that remain in a
-// value show what the file did not define. For example, A=x$B becomes "x\x00B\x00".
-func (e *envFiles) parse(file string, data []byte) (map[string]envValue, error) {
-	defined, err := godotenv.UnmarshalBytes(data)
+// parse returns the variables of one file. The parser replaces an unset $NAME with nothing. So a
+// first pass finds the names that the file refers to, and the second begins with lines that set
+// them to [unsetMarker].
+func (e *envFiles) parse(file, text string) (map[string]envValue, error) {
+	text = envComment.ReplaceAllString(text, "$1") + "\n"
+	var markers strings.Builder
+	defined, err := dotenv.UnmarshalWithLookup(text, func(name string) (string, bool) {
+		hasDefault := strings.Contains(text, "${"+name+":-") || strings.Contains(text, "${"+name+"-")
+		if !hasDefault {
+			fmt.Fprintf(&markers, "%s=%s\n", name, unsetMarker)
+		}
+		return unsetMarker, true
+	})
 	if err != nil {
 		return nil, err
 	}
-	var prefixed bytes.Buffer
-	for _, m := range envReference.FindAllSubmatch(data, -1) {
-		fmt.Fprintf(&prefixed, "%s='\x00%[1]s\x00'\n", m[1])
-	}
-	prefixed.Write(data)
-	marked, err := godotenv.UnmarshalBytes(prefixed.Bytes())
-	if err != nil {
-		return nil, err
-	}
+	values, err := dotenv.UnmarshalWithLookup(markers.String()+text, func(name string) (string, bool) {
+		if _, overridden := defined[name]; overridden && e.getenv(name) == "" {
+			return "", false // The parser takes the value of the earlier line.
+		}
+		value, set := e.lookup(name)
+		return value.text, set
+	})
 	found := map[string]envValue{}
 	for name := range defined {
-		incomplete := false
-		text := envMarker.ReplaceAllStringFunc(marked[name], func(marker string) string {
-			outer, set := e.lookup(strings.Trim(marker, "\x00"))
-			incomplete = incomplete || !set || outer.incomplete
-			return outer.text
-		})
-		found[name] = envValue{text: text, file: file, incomplete: incomplete}
+		found[name] = envValue{text: values[name], file: file}
 	}
-	return found, nil
+	return found, err
 }
 
 func (e *envFiles) lookup(name string) (value envValue, set bool) {
@@ -101,10 +103,20 @@ func (e *envFiles) lookup(name string) (value envValue, set bool) {
 // get returns a variable, and sets e.err if it is incomplete.
 func (e *envFiles) get(name string) string {
 	value, _ := e.lookup(name)
-	if value.incomplete && e.err == nil { // The unset name may be part of a secret, so it is not shown.
+	if strings.Contains(value.text, unsetMarker) && e.err == nil { // The unset name may be part of a secret, so it is not shown.
 		e.err = config.Errorf("env_file: in %s, the value of %s has a $NAME that is not set; set it, or put the value in single quotes to keep the $", value.file, name)
 	}
-	return value.text
+	return strings.ReplaceAll(value.text, unsetMarker, "")
+}
+
+// envLines returns the text of a file with these variables.
+func envLines(variables map[string]string) []byte {
+	var text []byte
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		quoted := strings.ReplaceAll(strconv.Quote(variables[name]), "$", `\$`)
+		text = fmt.Appendf(text, "%s=%s\n", name, quoted)
+	}
+	return text
 }
 
 // withPlaceholders returns the variables that a configuration file sees.

@@ -11,8 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/joho/godotenv"
-
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/scaffold"
 	"github.com/tidewire/tidewire/internal/db/dburl"
@@ -146,11 +144,7 @@ func supportingFiles(dir string, secrets map[string]string) (files []newFile, er
 		if exists(path) {
 			path = filepath.Join(dir, ownEnvFile)
 		}
-		text, err := godotenv.Marshal(secrets)
-		if err != nil {
-			return nil, err
-		}
-		files = append(files, newFile{path, []byte(text + "\n"), 0o600})
+		files = append(files, newFile{path, envLines(secrets), 0o600})
 	}
 	schema, err := config.JSONSchema()
 	if path := filepath.Join(dir, scaffold.SchemaFile); !exists(path) {
