@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/cluster"
 	"github.com/tidewire/tidewire/node/rest"
@@ -129,7 +128,7 @@ const flushTimeout = time.Second
 func (n *Node) flushEarlier(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
-	rowguard.LinkOf(n.channels).Flush(ctx)
+	n.channels.Rows.Flush(ctx)
 	if n.cluster == nil || !n.cluster.Ready() {
 		return
 	}

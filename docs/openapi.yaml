@@ -195,7 +195,7 @@ paths:
   /v1/queries/{name}:
     get:
       summary: Read a live query once
-      description: Returns the rows as they are now. No guard is asked. The rows are those that the given `actor` may see.
+      description: Returns the rows as they are now. The rows are those that the given `actor` may see. The query's guard is asked if `actor` has an id.
       operationId: query
       security: [{key: []}]
       parameters:
@@ -259,11 +259,11 @@ paths:
   /v1/row-guards/{kind}/{name}/adopt:
     post:
       summary: Give a row the data of deleted rows with its key
-      description: It applies to all objects, streams and documents that the row guards through the same entity.
+      description: It applies to all histories, objects, streams and documents that the row guards through the same entity.
       operationId: adoptRetainedData
       security: [{key: []}]
       parameters:
-        - {name: kind, in: path, required: true, schema: {enum: [object, stream, document]}}
+        - {name: kind, in: path, required: true, schema: {enum: [channel, object, stream, document]}}
         - {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 255}}
       responses:
         "204":

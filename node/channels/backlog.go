@@ -28,7 +28,7 @@ type backlog struct {
 func (s *subscription) locate(ctx context.Context, since *wire.Since) (at stream.Position, recovered *bool, err error) {
 	s.backlog.Store(nil)
 	for range backlogAttempts {
-		at, recovered, err = s.channels.locate(ctx, s.name, since)
+		at, recovered, err = s.start(ctx, since)
 		if err != nil || since == nil || since.Last == 0 {
 			return at, recovered, err
 		}

@@ -35,6 +35,7 @@ import (
 	"github.com/tidewire/tidewire/hub"
 	"github.com/tidewire/tidewire/internal/budget"
 	"github.com/tidewire/tidewire/internal/latency"
+	"github.com/tidewire/tidewire/internal/node/keyreuse"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/node/access"
@@ -144,8 +145,8 @@ type Config struct {
 // Channels are the channels of a node. Their methods may be called from any goroutine.
 type Channels struct {
 	Config
-	//lint:ignore U1000 rowguard.LinkOf reaches it.
-	rowGuardPoint
+	// Rows has the row guards of the node and their ledger, which are nil without a database.
+	Rows keyreuse.Link
 	// Latency times publications. It may be nil, and is set before Run.
 	Latency *latency.Histogram
 
@@ -176,7 +177,8 @@ func New(c Config) *Channels {
 	cs := &Channels{Config: c, rules: access.NewRules[*declared]("channel", c.Logger), idPrefix: "m-" + rand.Text()[:13] + "-"}
 	cs.rooms.init(cs)
 	cs.held.init(cs)
-	rowguard.LinkOf(cs).RuleOf = cs.rowRuleOf
+	cs.Rows.RuleOf = cs.rowRuleOf
+	cs.initKeeper()
 	cs.histories.channels = cs
 	return cs
 }
@@ -243,7 +245,7 @@ func (cs *Channels) Declare(pattern string, opts Options) error {
 	if err != nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "channel %q: webhooks %v", pattern, err)
 	}
-	row, err := cs.rowGuards().Declare("channel", pattern, opts.Row)
+	row, err := cs.declareRow(pattern, opts)
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ type heldQueue struct {
 
 func (hs *heldQueues) init(cs *Channels) {
 	hs.channels = cs
-	rowguard.LinkOf(cs).Flush = hs.flush
+	cs.Rows.Flush = hs.flush
 	hs.ctx, hs.stop = context.WithCancel(context.Background())
 }
 

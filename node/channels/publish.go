@@ -132,6 +132,7 @@ func (cs *Channels) publish(ctx context.Context, p publication, o *declared) (Pu
 	switch {
 	case o.History != nil:
 		a, err := cs.record(ctx, p, cs.Streams, logName(p.Channel), stream.AppendOptions{Retain: o.History.retention(), Lasting: true})
+		cs.Rows.Ledger.NoteRetained(o.row, p.Channel) // An append that has failed may be kept too.
 		return Published{p.ID, a.Offset, a.Epoch, a.Duplicate}, err
 	case cs.Shared != nil:
 		a, err := cs.record(ctx, p, cs.Shared, liveName(p.Channel), stream.AppendOptions{Retain: liveRetention})

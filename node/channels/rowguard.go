@@ -3,6 +3,7 @@ package channels
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
@@ -12,10 +13,14 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// rowGuardPoint holds the row guards of the node, which are nil without a database.
-type rowGuardPoint = rowguard.Point
+func (cs *Channels) rowGuards() *rowguard.Guards { return cs.Rows.Guards }
 
-func (cs *Channels) rowGuards() *rowguard.Guards { return rowguard.LinkOf(cs).Guards }
+func (cs *Channels) declareRow(pattern string, opts Options) (*rowguard.Rule, error) {
+	if opts.History == nil {
+		return cs.rowGuards().DeclareTransient("channel", pattern, opts.Row)
+	}
+	return cs.rowGuards().DeclareExpiring("channel", pattern, opts.Row, opts.History.TTL)
+}
 
 func (cs *Channels) rowRuleOf(channel string) *rowguard.Rule {
 	if o, _, ok := cs.rules.Match(channel); ok {
@@ -46,6 +51,8 @@ type pass struct {
 	read         *rowguard.Hold
 	wantsStandby bool
 	hasBarrier   bool
+	// withheldUntil is that of [keyreuse.Generation]. It is set before the connection joins.
+	withheldUntil time.Time
 
 	// Owned by the lane.
 	write *rowguard.Hold // nil before the first publication

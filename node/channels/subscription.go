@@ -137,6 +137,9 @@ func (s *subscription) join(c wire.Command, o *declared) error {
 	defer done()
 	ctx, cancel := context.WithTimeout(context.Background(), cs.CommandTimeout)
 	defer cancel()
+	if err := s.checkRetained(ctx, o); err != nil {
+		return err
+	}
 	// From here on nothing can be missed: every append reaches the hub's channel, which was held
 	// when the place was taken. What is appended before the membership begins is replayed.
 	log, err := cs.histories.acquire(ctx, s.name, o)
@@ -196,9 +199,9 @@ func (s *subscription) subscribed(at stream.Position, recovered *bool) wire.Repl
 	return r
 }
 
-// locate finds where a subscription begins. recovered is nil if the client did not name a position.
-func (cs *Channels) locate(ctx context.Context, channel string, since *wire.Since) (at stream.Position, recovered *bool, err error) {
-	head, err := cs.Streams.Head(ctx, logName(channel))
+// start finds where the subscription begins. recovered is nil if the client did not name a position.
+func (s *subscription) start(ctx context.Context, since *wire.Since) (at stream.Position, recovered *bool, err error) {
+	head, err := s.visibleHead(ctx)
 	if err != nil {
 		return at, nil, err
 	}
@@ -212,7 +215,7 @@ func (cs *Channels) locate(ctx context.Context, channel string, since *wire.Sinc
 		if recovered = &ok; ok {
 			at.Offset = since.Offset
 		} else {
-			cs.stats.unrecovered.Add(1)
+			s.channels.stats.unrecovered.Add(1)
 		}
 	}
 	return at, recovered, nil
@@ -333,6 +336,9 @@ func (s *subscription) Read(after hub.Position, limit int) (next []hub.Replayed,
 	case err != nil:
 		cs.storeFailed(s.name, err) // it is tried again
 		return nil, false, err
+	}
+	if at, found := s.lastWithheld(page); found {
+		return []hub.Replayed{s.lost(at)}, at == page.Head.Position, nil
 	}
 	entries, end, err := s.clearPage(ctx, page, end)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/keyreuse"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
@@ -20,8 +21,7 @@ type visibleLog struct {
 	withheld stream.Position
 }
 
-// logAfter returns the part of a log that was written after a time, which may be zero. It finds the
-// beginning by a binary search.
+// logAfter returns the part of a log that was written after a time, which may be zero.
 func logAfter(ctx context.Context, e *object.Event, t time.Time) (visibleLog, error) {
 	if t.IsZero() {
 		return visibleLog{event: e}, nil
@@ -30,21 +30,8 @@ func logAfter(ctx context.Context, e *object.Event, t time.Time) (visibleLog, er
 	if err != nil && !errors.Is(err, stream.ErrGap) {
 		return visibleLog{}, err
 	}
-	epoch := page.Head.Epoch
-	low, high := page.Head.First-1, page.Head.Offset
-	for low < high {
-		middle := low + (high-low)/2
-		next, err := e.Read(ctx, stream.Position{Offset: middle, Epoch: epoch}, 1)
-		if err != nil && !errors.Is(err, stream.ErrGap) { // A gap means that the entry is gone.
-			return visibleLog{}, err
-		}
-		if len(next.Entries) > 0 && next.Entries[0].Time.After(t) {
-			high = middle
-		} else {
-			low = middle + 1
-		}
-	}
-	return visibleLog{e, stream.Position{Offset: low, Epoch: epoch}}, nil
+	last, err := keyreuse.LastWithheld(ctx, e.Read, page.Head, t)
+	return visibleLog{e, last}, err
 }
 
 // start returns the position from which to serve a reader. One who has no position yet begins

@@ -1,9 +1,9 @@
 // Package keyreuse keeps the data of a deleted row from the users of a later row with its key.
 //
-// Objects, streams and documents can outlive the row of their row guard. A [Ledger] therefore
-// stores a digest of each row that has such data, and follows it through the feed. When the key of
-// a deleted row goes to a row with another audience, [Ledger.CheckRetained] withholds the data from
-// before the deletion.
+// Histories, objects, streams and documents can outlive the row of their row guard. A [Ledger]
+// therefore stores a digest of each row that has such data, and follows it through the feed. When
+// the key of a deleted row goes to a row with another audience, [Ledger.CheckRetained] withholds
+// the data from before the deletion.
 //
 // # Evidence
 //

@@ -127,7 +127,7 @@ func New(g *rowguard.Guards, o Options) *Ledger {
 func (l *Ledger) Follow(declared []*rowguard.Rule) {
 	var rules []*followedRule
 	for _, r := range declared {
-		if l.opts.Keepers[r.Kind] != nil {
+		if l.opts.Keepers[r.Kind] != nil && !r.IsTransient {
 			rules = append(rules, &followedRule{Rule: r})
 		}
 	}

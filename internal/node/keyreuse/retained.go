@@ -148,8 +148,8 @@ const maxBacklogs = 3 * maxRowEvents
 
 // Adopt gives the present row of a name all that was kept for earlier rows with its key.
 func (l *Ledger) Adopt(ctx context.Context, rule *rowguard.Rule, name string) error {
-	if l.opts.Keepers[rule.Kind] == nil {
-		return wire.Errorf(wire.CodeNotFound, "nothing of a %s is withheld, so there is nothing to adopt", rule.Kind)
+	if l.opts.Keepers[rule.Kind] == nil || rule.IsTransient {
+		return wire.Errorf(wire.CodeNotFound, "nothing of this %s is withheld, so there is nothing to adopt", rule.Kind)
 	}
 	audience, err := l.audienceOf(ctx, rule.Entity)
 	if err != nil {

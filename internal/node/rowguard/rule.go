@@ -27,6 +27,8 @@ type Rule struct {
 	Scope string
 	// Lifetime is how long the pattern's data lasts at most, or zero without a bound.
 	Lifetime time.Duration
+	// IsTransient means that the pattern keeps no data, as a channel without a history.
+	IsTransient bool
 
 	subject string                  // such as `channel "project.{id}"`
 	pattern *access.Rules[struct{}] // has the one pattern

@@ -170,7 +170,7 @@ func declareProjects(t testing.TB, n *tidewire.Node, visible string) {
 		n.Channel("project.{id}", tidewire.ChannelOptions{Guard: tidewire.Authenticated, Row: row, Presence: true}),
 		n.Channel("log.{project}", tidewire.ChannelOptions{
 			Guard: tidewire.Authenticated, History: &tidewire.History{Size: 100_000, Bytes: 64 << 20},
-			Row: &tidewire.RowGuard{Entity: "project", Key: map[string]string{"id": "project"}},
+			Row: &tidewire.RowGuard{Entity: "project", Key: map[string]string{"id": "project"}, NeverReused: app.OnMySQL()},
 		}),
 		n.Channel("prices.{id}", tidewire.ChannelOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "project", NoBarrier: true}}),
 		n.Channel("plain.{id}", tidewire.ChannelOptions{Guard: tidewire.Authenticated}),

@@ -50,21 +50,23 @@ type GuardedPattern struct {
 	Index   int
 	Pattern string
 	Row     RowGuard
+	// IsTransient means that it keeps no data, as a channel without a history.
+	IsTransient bool
 }
 
 // RowGuards lists the patterns that have a row guard.
 func (c *Config) RowGuards() (all []GuardedPattern) {
 	for i, ch := range c.Channels {
-		all = append(all, GuardedPattern{"channels", i, ch.Pattern, ch.Row})
+		all = append(all, GuardedPattern{"channels", i, ch.Pattern, ch.Row, ch.History.Options() == nil})
 	}
 	for i, o := range c.Objects {
-		all = append(all, GuardedPattern{"objects", i, o.Pattern, o.Row})
+		all = append(all, GuardedPattern{"objects", i, o.Pattern, o.Row, false})
 	}
 	for i, s := range c.DurableStreams {
-		all = append(all, GuardedPattern{"durable_streams", i, s.Pattern, s.Row})
+		all = append(all, GuardedPattern{"durable_streams", i, s.Pattern, s.Row, false})
 	}
 	for i, d := range c.Documents {
-		all = append(all, GuardedPattern{"documents", i, d.Pattern, d.Row})
+		all = append(all, GuardedPattern{"documents", i, d.Pattern, d.Row, false})
 	}
 	return slices.DeleteFunc(all, func(g GuardedPattern) bool { return g.Row.Entity == "" })
 }

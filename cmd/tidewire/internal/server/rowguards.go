@@ -30,6 +30,7 @@ func verifyRowGuards(ctx context.Context, node *tidewire.Node, cfg config.Config
 		}
 		rule, err := rowguard.NewRule(g.List, g.Pattern, g.Row.Options())
 		if err == nil && guards != nil {
+			rule.IsTransient = g.IsTransient
 			err = guards.VerifyRule(ctx, rule)
 		}
 		if invalid, ok := errors.AsType[*wire.Error](err); ok {
