@@ -37,10 +37,10 @@ auth:
     # jwks_url: https://login.example.com/.well-known/jwks.json
     # jwks_file: keys.json
     issuer: "" # required iss
-    audience: [] # accepted aud
+    audience: [] # accepted aud; required without a secret
     leeway: 0s
     previous_secrets: [] # also accepted during a rotation
-    actor_prefix: "" # put before sub
+    actor_prefix: "" # put before sub; only one issuer may omit it
     # require: actor.claims.azp == 'https://app.example.com'   # a condition that every token must meet
   issuers: [] # more entries like jwt; an issuer URL alone uses OpenID Connect discovery
   tenant_claim: "" # for limits.subscriptions_per_tenant

@@ -13,7 +13,7 @@ func TestCheckNeedsNoNetworkOrSecrets(t *testing.T) {
 	store := t.TempDir() + "/history.db"
 	out := mustRun(t, "check", "-c", writeConfig(t, `
 database: postgres://`+host+`/db
-auth: {jwt: {jwks_url: "http://`+host+`"}}
+auth: {jwt: {jwks_url: "http://`+host+`", audience: app}}
 streams: {channels: "sqlite:`+store+`"}
 backend_keys: [{name: a, key_env: KEY_A}, {name: b, key: "${KEY_B}"}]
 entities: [{name: e, from: t, visible: member(id)}]`))

@@ -203,7 +203,7 @@ backend_keys:
 	if err != nil {
 		t.Fatal(err)
 	}
-	out2, _, err := tw(t, nil, "serve", "--print-config", "-c", writeConfig(t, "auth: {jwt: {jwks_url: 'https://user:url-password@example.com/keys'}}"))
+	out2, _, err := tw(t, nil, "serve", "--print-config", "-c", writeConfig(t, "auth: {jwt: {jwks_url: 'https://user:url-password@example.com/keys', audience: app}}"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func TestHealthIgnoresAnIdentityProviderThatIsDown(t *testing.T) {
 	t.Parallel()
 	p := newProvider(t, "", "ES256")
 	p.down.Store(true)
-	s := serve(t, sprintf("streams: {objects: memory}\nauth: {jwt: {issuer: %q}}", p.issuer), nil)
+	s := serve(t, sprintf("streams: {objects: memory}\nauth: {jwt: {issuer: %q, audience: '*'}}", p.issuer), nil)
 	if out, _, err := tw(t, nil, "health", "--url", s.url); err != nil || !strings.Contains(out, "identity provider") {
 		t.Errorf("got %q, %v", out, err)
 	}

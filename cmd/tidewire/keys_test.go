@@ -12,7 +12,7 @@ func TestEmptyKeySetIsReported(t *testing.T) {
 	t.Parallel()
 	p := newProvider(t, "", "ES256")
 	p.empty.Store(true)
-	yaml := sprintf("streams: {objects: memory}\nauth:\n  jwt: {issuer: %q}\n", p.issuer)
+	yaml := sprintf("streams: {objects: memory}\nauth:\n  jwt: {issuer: %q, audience: '*'}\n", p.issuer)
 	wantDoctor(t, yaml, p.sign(``), "fix: if the provider signs with a shared secret, set secret")
 	for more, want := range map[string]int{"": http.StatusServiceUnavailable, "  anonymous: true": http.StatusOK} {
 		s := serve(t, yaml+more, nil)

@@ -27,13 +27,13 @@ func TestValuesThatCannotWorkAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for text, key := range map[string]string{
-		"limits: {queue_messages: 15}":               "limits.queue_messages",
-		"limits: {queue_bytes: 1073741825}":          "limits.queue_bytes",
-		"limits: {frame_burst: 65537}":               "limits.frame_burst",
-		"addr: 'localhost:65536'":                    "addr",
-		"addr: nowhere":                              "addr",
-		"auth: {jwt: {jwks_file: " + dir + "/none}}": "auth.jwt.jwks_file",
-		"auth: {jwt: {jwks_file: " + bad + "}}":      "auth.jwt.jwks_file",
+		"limits: {queue_messages: 15}":                              "limits.queue_messages",
+		"limits: {queue_bytes: 1073741825}":                         "limits.queue_bytes",
+		"limits: {frame_burst: 65537}":                              "limits.frame_burst",
+		"addr: 'localhost:65536'":                                   "addr",
+		"addr: nowhere":                                             "addr",
+		"auth: {jwt: {audience: app, jwks_file: " + dir + "/none}}": "auth.jwt.jwks_file",
+		"auth: {jwt: {audience: app, jwks_file: " + bad + "}}":      "auth.jwt.jwks_file",
 	} {
 		file := filepath.Join(t.TempDir(), "c.yaml")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

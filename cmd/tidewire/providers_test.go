@@ -147,7 +147,7 @@ func TestEveryAlgorithmAndKeyFormat(t *testing.T) {
 	for alg := range strings.FieldsSeq("RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA Ed25519") {
 		p := newProvider(t, "", alg)
 		for _, keys := range []string{"issuer: " + p.issuer, "jwks_url: " + p.url + "/certificates"} {
-			wantDoctor(t, "auth:\n jwt:\n  "+keys, p.sign(`"sub":9007199254740993`), `accepted as actor "9007199254740993"`)
+			wantDoctor(t, "auth:\n jwt:\n  audience: '*'\n  "+keys, p.sign(`"sub":9007199254740993`), `accepted as actor "9007199254740993"`)
 		}
 	}
 }
@@ -179,14 +179,14 @@ func TestRejectedTokensAreExplained(t *testing.T) {
 	if rows := greeted(t, s.url, valid).rowsOf("all"); rows != "" || !strings.Contains(s.stderr.String(), "claim=o.id") {
 		t.Errorf("rows %q, log:\n%s", rows, s.stderr)
 	}
-	wantDoctor(t, sprintf("auth: {jwt: {issuer: '%s/'}}", p.url), valid, "the provider's issuer is")
-	wantDoctor(t, sprintf("auth: {jwt: {jwks_url: '%s/.well-known/openid-configuration'}}", p.url), valid, "discovery document")
+	wantDoctor(t, sprintf("auth: {jwt: {issuer: '%s/', audience: a}}", p.url), valid, "the provider's issuer is")
+	wantDoctor(t, sprintf("auth: {jwt: {jwks_url: '%s/.well-known/openid-configuration', audience: a}}", p.url), valid, "discovery document")
 }
 
 func TestIssuersVerifyOnlyTheirOwnTokens(t *testing.T) {
 	t.Parallel()
 	a, b := newProvider(t, "", "ES256"), newProvider(t, "", "ES256")
-	yaml := sprintf("auth: {issuers: [{issuer: %q}, {issuer: %q, actor_prefix: 'b:'}]}", a.issuer, b.issuer)
+	yaml := sprintf("auth: {issuers: [{issuer: %q, audience: '*'}, {issuer: %q, audience: '*', actor_prefix: 'b:'}]}", a.issuer, b.issuer)
 	wantDoctor(t, yaml, a.sign(``), `actor "u1"`)
 	wantDoctor(t, yaml, b.sign(``), `actor "b:u1"`)
 	wantDoctor(t, yaml, b.sign(`"iss":"`+a.issuer+`"`), "FAIL  token")
@@ -196,13 +196,13 @@ func TestNotReadyUntilKeysAreFetched(t *testing.T) {
 	t.Parallel()
 	p := newProvider(t, "", "ES256")
 	p.down.Store(true)
-	s := serve(t, sprintf("streams: {objects: memory}\nauth: {jwt: {issuer: %q}}", p.issuer), nil)
+	s := serve(t, sprintf("streams: {objects: memory}\nauth: {jwt: {issuer: %q, audience: '*'}}", p.issuer), nil)
 	testenv.Eventually(t, "a log line", func() bool { return strings.Contains(s.stderr.String(), "JWKS fetch failed") })
 	if status, _ := get(t, s.url+"/readyz"); status != http.StatusServiceUnavailable {
 		t.Errorf("/readyz = %d, want 503", status)
 	}
 	p.down.Store(false)
-	s = serve(t, sprintf("streams: {objects: memory}\nauth: {jwt: {issuer: %q}}", p.issuer), nil)
+	s = serve(t, sprintf("streams: {objects: memory}\nauth: {jwt: {issuer: %q, audience: '*'}}", p.issuer), nil)
 	testenv.Eventually(t, "readiness", func() bool {
 		status, _ := get(t, s.url+"/readyz")
 		return status == http.StatusOK

@@ -27,7 +27,7 @@ func TestDocumentedRecipesRejectWhatTheProviderWould(t *testing.T) {
 		yaml := "streams: {objects: memory}\nauth:\n  jwt: " + p.localize(regexp.MustCompile(`\| ` + c.provider + " \\| `(.*)` \\| `").FindStringSubmatch(guide)[1])
 		token := p.sign(c.claims)
 		out, _, err := twStdin(t, nil, token, "doctor", "--token", "-", "-c", writeConfig(t, yaml))
-		if (err == nil) != c.accepted || strings.Contains(out, "auth.jwt.require") == c.accepted || strings.Contains(out, "no audience") {
+		if (err == nil) != c.accepted || strings.Contains(out, "auth.jwt.require") == c.accepted {
 			t.Errorf("%s with %s: %v\n%s", c.provider, c.claims, err, out)
 		}
 		if !c.accepted {

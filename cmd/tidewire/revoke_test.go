@@ -117,9 +117,9 @@ func TestReloadEndsOnlyTheConnectionsOfARemovedCredential(t *testing.T) {
 		"API key":            {auth: "api_keys: [{name: svc, key: GONE}, {name: svc, key: KEPT}]", remove: "{name: svc, key: GONE}, "},
 		"backend key":        {backend: "{name: shop, key: GONE}, {name: shop, key: KEPT}, ", remove: "{name: shop, key: GONE}, "},
 		"secret":             {auth: "jwt: {secret: KEPT, previous_secrets: [GONE]}", remove: "GONE", credential: withSecret},
-		"key":                {auth: "jwt: {jwks_file: JWKS}", keys: both, after: jwk(kept, kept), credential: withKey("NAME")},
-		"key of the same ID": {auth: "jwt: {jwks_file: JWKS}", keys: both, after: jwk(gone, jwtSecret) + "," + jwk(kept, kept), credential: withKey("NAME")},
-		"key that has no ID": {auth: "jwt: {jwks_file: JWKS}", keys: both, after: jwk(kept, kept), credential: withKey("")},
+		"key":                {auth: "jwt: {jwks_file: JWKS, audience: '*'}", keys: both, after: jwk(kept, kept), credential: withKey("NAME")},
+		"key of the same ID": {auth: "jwt: {jwks_file: JWKS, audience: '*'}", keys: both, after: jwk(gone, jwtSecret) + "," + jwk(kept, kept), credential: withKey("NAME")},
+		"key that has no ID": {auth: "jwt: {jwks_file: JWKS, audience: '*'}", keys: both, after: jwk(kept, kept), credential: withKey("")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

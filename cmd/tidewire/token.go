@@ -33,8 +33,8 @@ func (c *tokenCmd) Run(p *program) error {
 		if jwt.Issuer != "" {
 			claims["iss"] = jwt.Issuer
 		}
-		if len(jwt.Audience) > 0 {
-			claims["aud"] = jwt.Audience
+		if audience := jwt.RequiredAudience(); len(audience) > 0 {
+			claims["aud"] = audience
 		}
 	}
 	if secret == "" {

@@ -13,7 +13,7 @@ import { project } from './project.js'
 
 // Nothing listens on port 1, and no variable is set: a test server must need none of them.
 const CONFIG = `
-auth: {jwt: {jwks_url: "http://127.0.0.1:1/keys"}}
+auth: {jwt: {jwks_url: "http://127.0.0.1:1/keys", audience: app}}
 database: \${DESK_DATABASE}
 postgres: {replication_url: "postgres://127.0.0.1:1/desk"}
 app: {url: "http://127.0.0.1:1/tidewire", secret_env: DESK_SECRET}

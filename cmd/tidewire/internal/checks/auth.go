@@ -35,17 +35,6 @@ func (x *examination) issuers(ctx context.Context) {
 	}
 }
 
-// audiences warns of the key sets that other applications may share.
-func (x *examination) audiences(context.Context) {
-	for i, v := range x.cfg.Auth.Verifiers() {
-		if v.Secret == "" && len(v.Audience) == 0 && !x.server.Issuers[i].RequiresRecipient() {
-			x.warn("AUDIENCE_MISSING", v.Key,
-				fmt.Sprintf("%s: no audience, so tokens that these keys sign for other applications are accepted", v.Key),
-				"set audience, or if the tokens have no aud, test azp or client_id in require")
-		}
-	}
-}
-
 // token explains the server's decision about a token, and the claims that SQL rules read from it.
 func (x *examination) token(ctx context.Context) {
 	token := x.probing.Token

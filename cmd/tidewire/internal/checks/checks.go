@@ -46,7 +46,6 @@ var list = []check{
 	{run: (*examination).rowGuardRules, needs: file},
 	{run: (*examination).writeGuards, needs: file},
 	{run: (*examination).origins, needs: file},
-	{run: (*examination).audiences, needs: file},
 	{run: (*examination).app, needs: probe},
 	{run: (*examination).webhooks, needs: probe},
 	{run: (*examination).issuers, needs: probe},

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/celrules"
 	"github.com/tidewire/tidewire/internal/forwarded"
 )
 
@@ -20,7 +21,7 @@ type JWT struct {
 	Issuer          string        `koanf:"issuer" yaml:"issuer"`
 	Audience        []string      `koanf:"audience" yaml:"audience"`
 	Leeway          time.Duration `koanf:"leeway" yaml:"leeway"`
-	ActorPrefix     string        `koanf:"actor_prefix" yaml:"actor_prefix"`
+	ActorPrefix     *string       `koanf:"actor_prefix" yaml:"actor_prefix,omitempty"` // nil if it is not written
 	Require         string        `koanf:"require" yaml:"require,omitempty"`
 }
 
@@ -35,6 +36,38 @@ func (j JWT) Discovers() bool {
 
 // Enabled reports whether tokens are verified.
 func (j JWT) Enabled() bool { return j.sources() > 0 || j.Discovers() }
+
+// anyAudience is the audience that accepts the tokens of all applications.
+const anyAudience = "*"
+
+// RequiredAudience returns the values of aud of which a token needs one. Nil accepts any token.
+func (j JWT) RequiredAudience() []string {
+	if slices.Contains(j.Audience, anyAudience) {
+		return nil
+	}
+	return j.Audience
+}
+
+// Prefix returns what is put before the subject of a token.
+func (j JWT) Prefix() string {
+	if j.ActorPrefix == nil {
+		return ""
+	}
+	return *j.ActorPrefix
+}
+
+// ignoresRecipient reports whether nothing says for which application a token must be, although its
+// keys may also sign for others.
+func (j JWT) ignoresRecipient() bool {
+	if j.Secret != "" || len(j.Audience) > 0 {
+		return false
+	}
+	if j.Require == "" {
+		return true
+	}
+	condition, err := celrules.NewCondition(j.Require) // The server reports an invalid one.
+	return err == nil && !condition.Mentions("aud", "azp", "client_id")
+}
 
 // Verifier is a [JWT] with its key in the configuration.
 type Verifier struct {
@@ -67,7 +100,17 @@ func (a *Auth) check() error {
 			return Errorf("%s needs secret, secret_env, jwks_url, jwks_file, or an issuer URL for discovery", v.Key)
 		case v.Issuer == "" && v.JWT != &a.JWT:
 			return Errorf("%s: issuer is missing", v.Key)
+		case v.ignoresRecipient():
+			return Errorf(`%s: audience is missing, so the tokens of other applications would be accepted; `+
+				`write audience: with the aud of your tokens, or test azp or client_id in require, `+
+				`or write audience: "*" to accept them all`, v.Key)
 		}
+	}
+	unprefixed := slices.DeleteFunc(a.Verifiers(), func(v Verifier) bool { return v.ActorPrefix != nil })
+	if len(unprefixed) > 1 {
+		return Errorf(`%s: actor_prefix is missing, so its users would get the rows of those with the same sub in %s; `+
+			`write one such as actor_prefix: "staff:", or actor_prefix: "" if they are the same users`,
+			unprefixed[1].Key, unprefixed[0].Key)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (s *Server) authentication(opts *tidewire.Options) error {
 		verifiers = append(verifiers, s.apiKeys)
 	}
 	for _, v := range c.Verifiers() {
-		issuer := &Issuer{Key: v.Key, prefix: v.ActorPrefix}
+		issuer := &Issuer{Key: v.Key, prefix: v.Prefix()}
 		issuer.onKeysWithdrawn = func() { s.Node.DisconnectRevoked() }
 		if err := issuer.setRequire(v.Require); err != nil {
 			return err

@@ -26,7 +26,7 @@ type Issuer struct {
 
 func (i *Issuer) configure(c *config.JWT, log *slog.Logger) error {
 	o := auth.JWTOptions{
-		JWKSURL: c.JWKSURL, JWKSFile: c.JWKSFile, Discover: c.Discovers(), Issuer: c.Issuer, Audience: c.Audience, Leeway: c.Leeway,
+		JWKSURL: c.JWKSURL, JWKSFile: c.JWKSFile, Discover: c.Discovers(), Issuer: c.Issuer, Audience: c.RequiredAudience(), Leeway: c.Leeway,
 		OnFetchError: i.fetchErrorLogger(log), OnKeysWithdrawn: i.onKeysWithdrawn, Require: i.checkRequire,
 	}
 	if c.Secret != "" {

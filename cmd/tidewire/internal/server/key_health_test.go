@@ -59,7 +59,7 @@ func (k *keyServer) sign(t *testing.T, claims jwt.MapClaims) string {
 
 func decodeJWT(t *testing.T, settings string) config.Config {
 	t.Helper()
-	cfg, err := config.Decode([]byte("auth: {jwt: {"+settings+"}}"), func(string) string { return "" }, nil)
+	cfg, err := config.Decode([]byte("auth: {jwt: {audience: '*', "+settings+"}}"), func(string) string { return "" }, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,12 +34,6 @@ func (i *Issuer) checkRequire(id auth.Identity) error {
 	return nil
 }
 
-// RequiresRecipient reports whether the condition reads a claim that names the token's application.
-func (i *Issuer) RequiresRecipient() bool {
-	condition := i.require.Load()
-	return condition != nil && condition.Mentions("aud", "azp", "client_id")
-}
-
 // reloadRequire applies the changed conditions of the issuers that keep their place and name.
 func (s *Server) reloadRequire(next *config.Auth) {
 	for i, now := range s.Loaded.Auth.Verifiers() {
