@@ -201,6 +201,7 @@ func (e *Engine) compile(ctx context.Context, tp *template) (*plan, error) {
 			e.log.Warn("a query depends on the clock but declares no every; assuming every: 1m", "query", tp.def.Name, "literal", literal)
 		}
 		e.denyLists.warn(e.log, p.q)
+		e.reportUnlisted(p.q)
 		return p, nil
 	case errors.Is(err, feed.ErrNoTable), errors.Is(err, feed.ErrTableUnfit), errors.Is(err, query.ErrDefinition):
 		err = fmt.Errorf("%w: %s: %w", ErrRefused, tp.def.Name, err)

@@ -137,6 +137,7 @@ func (e *Engine) replan(t *table, def *row.Table) {
 		err error
 	}
 	var lost []casualty
+	var compiled []*query.Query
 	t.mu.Lock()
 	if def != t.def || t.innerAlteredLocked() {
 		if !t.broken.Load() {
@@ -150,8 +151,10 @@ func (e *Engine) replan(t *table, def *row.Table) {
 		for tp := range plans {
 			if tp.form != nil { // Compiling thousands of them under the lock would take seconds.
 				tp.refuse(ErrRedeclared)
-			} else if _, err := t.planLocked(tp); err != nil {
+			} else if p, err := t.planLocked(tp); err != nil {
 				tp.refuse(fmt.Errorf("%w: %s: %w", ErrRefused, tp.def.Name, err))
+			} else {
+				compiled = append(compiled, p.q)
 			}
 		}
 		for _, en := range old {
@@ -195,6 +198,23 @@ func (e *Engine) replan(t *table, def *row.Table) {
 	t.mu.Unlock()
 	for _, c := range lost {
 		e.fail(c.en, c.err)
+	}
+	for _, q := range compiled {
+		e.reportUnlisted(q)
+	}
+}
+
+// reportUnlisted logs once for each column that a query or its includes lack it because it looks
+// secret.
+func (e *Engine) reportUnlisted(q *query.Query) {
+	for _, name := range q.Unlisted() {
+		column := q.Table.Table + "." + name
+		if _, reported := e.unlisted.LoadOrStore(column, true); !reported {
+			e.log.Info("a column looks secret, so clients do not get it unless columns lists it", "column", column)
+		}
+	}
+	for _, n := range q.Nested {
+		e.reportUnlisted(n.Query)
 	}
 }
 

@@ -32,8 +32,8 @@ type Entity struct {
 	// generated.
 	PolicyColumns []string
 	// Columns are the columns that a query may show. A query that chooses none shows all of them.
-	// The primary key is always shown. Nil means all columns of the table. A query may filter and
-	// sort by other columns too.
+	// The primary key is always shown. Nil means all columns of the table but those that look
+	// secret: see [row.Column.Secret]. A query may filter and sort by other columns too.
 	Columns []string
 	// SkipDropped ignores those of Columns that the table does not have.
 	SkipDropped bool

@@ -52,7 +52,7 @@ func (c *rowChecks) ReadShown(ctx context.Context, entity string, key rowcheck.K
 			return nil, nil, refused
 		}
 		granted := set.Plan(entity).Columns[rlsplan.RoleOf(sqlrole.Anonymous(actor))]
-		visibility.Columns = plans.Narrow(visibility.Columns, granted)
+		visibility = visibility.Narrow(granted)
 	}
 	return c.readColumns(ctx, entity, key, func(table *row.Table, column row.Column) bool {
 		return known && wanted(column.Name) && !column.Unreadable && slices.Contains(visibility.Shown(table), column.Name)

@@ -37,14 +37,24 @@ type Visibility struct {
 	Write, Update, UpdateCheck string
 	// Policy means that the entity also has a policy, which SQL cannot apply.
 	Policy bool
-	// Columns are those that it shows, and nil means all but those in Hide.
+	// Columns are those that it shows. Nil means all but those in Hide and the secret ones.
 	Columns, Hide []string
+	// Implicit is as in [Definition].
+	Implicit bool
+}
+
+// Narrow returns v with only the columns that a role has been granted. Nil grants all.
+func (v Visibility) Narrow(granted []string) Visibility {
+	v.Implicit = v.Implicit || v.Columns == nil && granted != nil
+	v.Columns = plans.Narrow(v.Columns, granted)
+	return v
 }
 
 // Shown returns the columns of the entity's table that clients may see.
 func (v Visibility) Shown(t *row.Table) (names []string) {
 	for i, c := range t.Columns {
-		if slices.Contains(t.Key, i) || (v.Columns == nil || slices.Contains(v.Columns, c.Name)) && !slices.Contains(v.Hide, c.Name) {
+		isChosen := (v.Columns == nil || slices.Contains(v.Columns, c.Name)) && !slices.Contains(v.Hide, c.Name)
+		if slices.Contains(t.Key, i) || isChosen && !v.omitsSecret(c) {
 			names = append(names, c.Name)
 		}
 	}
@@ -108,6 +118,7 @@ func (c *compiler) expand(label, text string, in *scope, not bool, pos int) *nod
 	if len(c.expanding) == maxExpansions*c.scale() {
 		c.fail(pos, "more than %d levels of rules and entities", maxExpansions*c.scale())
 	}
+	defer c.countOnce(label)()
 	outer := c.scope
 	c.scope, c.expanding = in, append(c.expanding, label)
 	n, err := c.condition(text, not)
@@ -118,6 +129,31 @@ func (c *compiler) expand(label, text string, in *scope, not bool, pos int) *nod
 		panic(err)
 	}
 	return n
+}
+
+// countOnce begins an expansion. If the label has been expanded before, the tables that are added
+// until the call of end do not count toward [maxSources].
+func (c *compiler) countOnce(label string) (end func()) {
+	if !slices.Contains(c.expanded, label) {
+		c.expanded = append(c.expanded, label)
+		return func() {}
+	}
+	before, wasInRepetition := c.countedSources(), c.inRepetition
+	c.inRepetition = true
+	return func() {
+		c.inRepetition = wasInRepetition
+		c.repeatedSources += c.countedSources() - before
+	}
+}
+
+// checkRoomForSource fails if the condition has as many tables as it may.
+func (c *compiler) checkRoomForSource(pos int) {
+	if most := maxSources * c.scale(); !c.inRepetition && c.countedSources() > most {
+		c.fail(pos, "more than %d tables in subqueries, with those of rules, entities and sets", most)
+	}
+	if most := (maxSources + maxRepeatedSources) * c.scale(); len(c.q.sources)-c.joinSources > most {
+		c.fail(pos, "more than %d tables in subqueries, when each use of a rule or an entity is counted", most)
+	}
 }
 
 // rule compiles the call of a rule. It returns nil if the operand is none.

@@ -178,7 +178,11 @@ type compiler struct {
 	negations int // the NOT EXISTS, NOT IN, scalar subqueries and sets around the current text
 	// negationsAroundRule counts those of them that are around the innermost rule of an entity.
 	negationsAroundRule int
-	// repeatedSources counts the tables that are there twice for a [denyList].
+	// expanded has the labels of the rules and entities whose tables have been counted.
+	expanded []string
+	// inRepetition means that one of those is being expanded again.
+	inRepetition bool
+	// repeatedSources counts the tables of such repetitions, and of the second test of a [denyList].
 	repeatedSources int
 	// generates means that the current text is the join of an include, or an order by one.
 	generates bool

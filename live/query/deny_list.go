@@ -27,8 +27,8 @@ import (
 // without the hidden rows, and either test denies. In the second, a NULL on either side denies
 // nothing, since no ban names it.
 
-// maxRepeatedSources bounds the second tests. They double with each deny list in the rule of
-// another one's entity.
+// maxRepeatedSources bounds the tables of rules that are expanded again, and of the second tests.
+// Those double with each deny list in the rule of another one's entity.
 const maxRepeatedSources = 8 * maxSources
 
 // denyList is the state of the compiler for the statement of such a set.

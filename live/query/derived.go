@@ -83,7 +83,7 @@ func (c *compiler) compileDerived() (err error) {
 	}
 	if def.SQL == "" {
 		rows := inner.q.sources[1].table
-		err = cmp.Or(c.orderBy(), c.paginate(), c.planOffer(rows, Visibility{Columns: inner.q.Definition.Columns}.Shown(rows)))
+		err = cmp.Or(c.orderBy(), c.paginate(), c.planOffer(rows, inner.q.Definition.shown().Shown(rows)))
 	}
 	q.planCounted()
 	if from.aggregation != nil {

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -133,7 +134,8 @@ func (c *compiler) offerColumn(to *filterable, entity string, t *row.Table, show
 	case c.isUngranted(entity, name):
 		return nil
 	case !slices.Contains(shown, name):
-		return errors.New("the query does not show the column, and a filter would reveal it")
+		unshown := errors.New("the query does not show the column, and a filter would reveal it")
+		return cmp.Or(c.checkListed(entity, t, name), unshown)
 	case name == "and" || name == "or":
 		return errors.New("and and or are operators of a filter")
 	}

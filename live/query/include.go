@@ -133,6 +133,9 @@ func (n *Nested) show(def *Definition, entity Visibility, t *row.Table, columns 
 		def.Columns = shown
 	}
 	for _, name := range def.Columns {
+		if err := entity.checkListed(n.Entity, t, name); err != nil {
+			return err
+		}
 		if !slices.Contains(shown, name) {
 			return fmt.Errorf("entity %q does not show column %q", n.Entity, name)
 		}

@@ -43,8 +43,7 @@ func (c *compiler) limitedEntity(name string) (Visibility, bool) {
 
 func (v Visibility) limitedBy(limit plans.Limit) Visibility {
 	v.Visible = plans.Both(v.Visible, limit.Condition)
-	v.Columns = plans.Narrow(v.Columns, limit.Columns)
-	return v
+	return v.Narrow(limit.Columns)
 }
 
 // entityRule compiles the condition of an entity or of a limit for a source. It returns nil if the

@@ -12,8 +12,8 @@ import (
 )
 
 // PostgreSQL parses a statement anew for each read, so a * or a whole row takes in the columns that
-// were added since it was compiled. Where only some columns may be shown and no shadow lists them,
-// the statement therefore pins the row type of the relation:
+// were added since it was compiled, which may be secret. Where no shadow lists the columns, the
+// statement therefore pins the row type of the relation:
 //
 //	WITH _pin0 AS (SELECT ROW(t."id", t."body")::"public"."notes" FROM "public"."notes" AS t) …
 //
@@ -76,8 +76,7 @@ func (s *statement) needsPin(m sqlinfo.Mention, reads []*tableRead) bool {
 		if reads[i].label != "" {
 			return false
 		}
-		readsAll := m.Whole || len(m.Columns) >= len(m.Present)
-		if reads[i].listed && readsAll {
+		if m.Whole || len(m.Columns) >= len(m.Present) {
 			return true
 		}
 	}

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,7 +29,6 @@ type tableRead struct {
 	rule   Visibility
 	entity string // of the label, if the entity itself hides something
 	direct bool   // it is read without a shadow, or besides it
-	listed bool   // its entity lists the columns that it shows
 	// evaluated means that it needs no shadow, because the statement runs under the role.
 	evaluated bool
 	// handWritten means that no policy of PostgreSQL is part of the rule.
@@ -60,7 +60,8 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	rest := s.info
 	if len(stubs)+len(views) > 0 {
 		if rest, err = s.analyze(withCTEs(append(stubs, views...), s.body())); err != nil {
-			return s.unshadowable(fmt.Errorf("%w (an entity's table has only the columns that it shows, and no primary key for GROUP BY)", err))
+			hint := cmp.Or(s.unlistedHint(reads), "an entity's table has only the columns that it shows, and no primary key for GROUP BY")
+			return s.unshadowable(fmt.Errorf("%w (%s)", err, hint))
 		}
 	}
 	if s.namesWithheld(rest) {
@@ -187,6 +188,9 @@ func (s *statement) chooseShadow(r *tableRead) error {
 		entity, _ = s.entity(name)
 	} else {
 		s.reportMentions(r.table.Identity())
+		if open := s.withoutEntity(r); len(r.shown(open)) < len(r.columns) {
+			entity = open
+		}
 	}
 	if entity.Policy {
 		return fmt.Errorf("entity %q has a policy, which sql cannot apply: move the condition to its visible", name)
@@ -198,8 +202,9 @@ func (s *statement) chooseShadow(r *tableRead) error {
 	}
 	r.rule = entity.limitedBy(limit)
 	r.handWritten = r.rule.Visible == entity.Visible && !slices.Contains(s.security().Policed, name)
-	r.listed = entity.Columns != nil
 	switch {
+	case s.hides(entity, r) && name == "":
+		r.label = "the secret columns of " + r.table.Name.String()
 	case s.hides(entity, r):
 		r.label, r.entity = "entity "+name, name
 	case limit.ByDatabase:
@@ -217,7 +222,7 @@ func (s *statement) hides(rule Visibility, r *tableRead) bool {
 	// Under the role a shadow would keep views from reading them all, so the row type is pinned
 	// instead.
 	fixed := len(r.columns) < len(r.table.Columns) || s.asRole
-	safe := rule.Columns == nil && len(rule.Hide) == 0 || fixed && allShown
+	safe := allShown && (fixed || rule.Columns == nil && len(rule.Hide) == 0)
 	return !safe || strings.TrimSpace(rule.Visible) != ""
 }
 
@@ -318,9 +323,7 @@ func (s *statement) shadow(r *tableRead) (filter, shadow, stub []any) {
 }
 
 func (c *compiler) sourceOf(t *row.Table, columns []int) *source {
-	if c.countedSources() > maxSources*c.scale() {
-		c.fail(0, "more than %d tables, counting those in entities and sets", maxSources*c.scale())
-	}
+	c.checkRoomForSource(0)
 	src := c.q.addSource(t)
 	src.negated = c.negations > 0
 	for _, i := range columns {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/secrets"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -84,6 +85,11 @@ func (d *Database) describe(ctx context.Context, name string) (*table, error) {
 		return nil, err
 	}
 	t.parents = actingForeignKeys(definition)
+	var referring []string
+	for _, key := range foreignKeysIn(definition) {
+		referring = append(referring, key.columns...)
+	}
+	secrets.Mark(t.Table, referring)
 	return t, nil
 }
 

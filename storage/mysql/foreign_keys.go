@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -23,20 +24,25 @@ type foreignKey struct {
 	onDelete, onUpdate action
 }
 
-// actingForeignKeys returns the foreign keys of a table that change its rows. It reads the result
-// of SHOW CREATE TABLE, because the catalog hides foreign keys from a user who may only read. That
-// text has one line for each:
+// actingForeignKeys returns the foreign keys of a table that change its rows.
+func actingForeignKeys(definition string) []foreignKey {
+	return slices.DeleteFunc(foreignKeysIn(definition), func(key foreignKey) bool {
+		return key.onDelete == restrict && key.onUpdate == restrict
+	})
+}
+
+// foreignKeysIn returns the foreign keys of a table. It reads the result of SHOW CREATE TABLE,
+// because the catalog hides foreign keys from a user who may only read. That text has one line for
+// each:
 //
 //	CONSTRAINT "fk" FOREIGN KEY ("task_id") REFERENCES "tasks" ("id") ON DELETE CASCADE,
-func actingForeignKeys(definition string) (keys []foreignKey) {
+func foreignKeysIn(definition string) (keys []foreignKey) {
 	for line := range strings.Lines(definition) {
 		tokens := sqltext.Significant(line, sqltext.SQLite)
 		if len(tokens) < 3 || !tokens[0].Is("constraint") || !tokens[2].Is("foreign") {
 			continue
 		}
-		if key := parseForeignKey(tokens[3:]); key.onDelete != restrict || key.onUpdate != restrict {
-			keys = append(keys, key)
-		}
+		keys = append(keys, parseForeignKey(tokens[3:]))
 	}
 	return keys
 }

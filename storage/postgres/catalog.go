@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/secrets"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -33,6 +34,7 @@ type description struct {
 	Columns     []column
 	Primary     []string // key columns, in order; null when there is none, or it is deferrable
 	Index       []string // columns of the replica identity index, in the same form
+	Foreign     []string // the columns of its foreign keys
 	Nodes       []node   // partitions on all levels
 	Published   string   // how the publication covers it; changes when it is added again
 	Filtered    bool     // by a row filter or a column list
@@ -166,6 +168,7 @@ SELECT json_build_object(
 					WHEN 'c' THEN o.collcollate ELSE to_jsonb(o)->>'colllocale' END) END) ORDER BY a.attnum)
 		FROM db, pg_attribute a LEFT JOIN pg_collation o ON o.oid = a.attcollation WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped),
 	'primary', ` + key("indisprimary") + `, 'index', ` + key("indisreplident") + `,
+	'foreign', (SELECT json_agg(a.attname) FROM pg_constraint f, pg_attribute a WHERE f.conrelid = c.oid AND f.contype = 'f' AND a.attrelid = c.oid AND a.attnum = ANY (f.conkey)),
 	'unique', ` + key("indexrelid = u.oid") + `, 'uniqueIndex', u.relname, 'role', current_user, 'noUsage', NOT has_schema_privilege(n.oid, 'USAGE'), 'noGenerated', (SELECT nogenerated FROM pub),
 	'nodes', CASE c.relkind WHEN 'p' THEN (
 		WITH RECURSIVE tree AS (
@@ -366,6 +369,7 @@ func (x *description) layout() *layout {
 	for _, k := range x.key() {
 		t.Key = append(t.Key, t.Column(k))
 	}
+	secrets.Mark(t, x.Foreign)
 	return l
 }
 

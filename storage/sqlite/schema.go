@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/secrets"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/exactkey"
 	"github.com/tidewire/tidewire/live/feed"
@@ -88,7 +89,20 @@ func (c *conn) describe(name string) (*shape, error) {
 		}
 	}
 	*exactkey.Of(s.table) = s.exactKey()
-	return s, nil
+	return s, c.markSecrets(s.table)
+}
+
+func (c *conn) markSecrets(t *row.Table) error {
+	found, err := c.all(`SELECT "from" FROM pragma_foreign_key_list(?, 'main')`, t.Table)
+	if err != nil {
+		return err
+	}
+	var foreignKeys []string
+	for _, r := range found {
+		foreignKeys = append(foreignKeys, r[0].Text())
+	}
+	secrets.Mark(t, foreignKeys)
+	return nil
 }
 
 // exactKey returns the columns in which the primary key may tell apart values that are equal under

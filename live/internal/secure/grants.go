@@ -49,6 +49,7 @@ func (v View) PinColumns(def query.Definition, table *row.Table) query.Definitio
 		return def
 	}
 	def.SkipDropped = true
+	def.Implicit = true
 	for _, column := range table.Columns {
 		def.Columns = append(def.Columns, column.Name)
 	}

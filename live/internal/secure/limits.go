@@ -32,8 +32,7 @@ func newLimits(v View, c query.Catalog, secured []rlsplan.Entity) *limits {
 		}
 		granted := v.granted(name)
 		e.Visible = plans.Both(e.Visible, v.condition(name))
-		e.Columns = plans.Narrow(e.Columns, granted)
-		l.entities[name] = e
+		l.entities[name] = e.Narrow(granted)
 		l.policed = append(l.policed, name)
 		if granted != nil {
 			l.granted[name] = granted

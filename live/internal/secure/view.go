@@ -87,6 +87,7 @@ func (v View) Catalog(w *Watcher, c query.Catalog, entities []rlsplan.Entity) qu
 // Definition limits a query by the plan for the table that it is over.
 func (v View) Definition(def query.Definition, plan string) query.Definition {
 	limit := v.Limit(plan)
+	def.Implicit = def.Implicit || def.Columns == nil && limit.Columns != nil
 	def.SkipDropped = def.SkipDropped || def.Columns == nil && limit.Columns != nil // a plan may be seconds old
 	def.EntityVisible, def.Columns = plans.Both(def.EntityVisible, limit.Condition), plans.Narrow(def.Columns, limit.Columns)
 	return def

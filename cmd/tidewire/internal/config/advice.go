@@ -61,7 +61,7 @@ var advices = []advice{
 	advise(anyKey, `\.include\.[^.]+ is .*want a mapping`, ``, "name the entity and the column that links it, as in {many: comment, by: note_id} or {one: user, by: author_id}"),
 	advise(anyKey, `includes, on \d+ levels`, ``, "load these rows with a query of their own"),
 	advise(anyKey, `tables in subqueries`, ``,
-		"each IN VISIBLE also counts the tables of that entity's rule, so remove the tests that visible or another parent already implies"),
+		"put a repeated subquery into a named rule, whose tables count once, or remove the tests that visible or another parent already implies"),
 	advise(`insert|update|increment|decrement`, `want a mapping`, ``, "give each column its value, as in {title: $title}"),
 	advise(anyKey, `has no column "[^"]*,`, ``, "put a list in brackets, as in [id, title]"),
 	advise(anyKey, `has no column "[^"]*\)"`, ``, "YAML has ended a value at its comma; values are not computed, so use sql for an expression"),

@@ -7,7 +7,7 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// Shown returns the columns that the entity's queries may show. Nil means all.
+// Shown returns the columns that the entity's queries may show. Nil means all but the secret ones.
 func (e Entity) Shown(table *row.Table) ([]string, error) {
 	if len(e.Hide) == 0 {
 		return NoneIsNil(e.Columns), nil
@@ -25,7 +25,7 @@ func (e Entity) Shown(table *row.Table) ([]string, error) {
 	}
 	columns := []string{}
 	for _, c := range table.Columns {
-		if !slices.Contains(e.Hide, c.Name) {
+		if !c.Secret && !slices.Contains(e.Hide, c.Name) {
 			columns = append(columns, c.Name)
 		}
 	}

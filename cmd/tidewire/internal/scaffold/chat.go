@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -27,16 +28,16 @@ type speaker struct {
 // speakerOf returns the zero value unless a table seems to hold a conversation with an assistant.
 func speakerOf(t *survey.Table) speaker {
 	for _, c := range t.Def.Columns {
-		name := snake(c.Name)
+		name := snake.Case(c.Name)
 		labels := c.Type.Labels
 		switch {
 		case !speakerName.MatchString(name):
-		case slices.ContainsFunc(labels, func(l string) bool { return machineLabel.MatchString(snake(l)) }):
-			if i := slices.IndexFunc(labels, func(l string) bool { return humanLabel.MatchString(snake(l)) }); i >= 0 {
+		case slices.ContainsFunc(labels, func(l string) bool { return machineLabel.MatchString(snake.Case(l)) }):
+			if i := slices.IndexFunc(labels, func(l string) bool { return humanLabel.MatchString(snake.Case(l)) }); i >= 0 {
 				return speaker{c.Name, labels[i]}
 			}
 			return speaker{column: c.Name}
-		case name == "role" && c.Type.Kind == row.Text && messageTable.MatchString(snake(t.Table)):
+		case name == "role" && c.Type.Kind == row.Text && messageTable.MatchString(snake.Case(t.Table)):
 			return speaker{c.Name, "user"}
 		}
 	}
@@ -45,5 +46,5 @@ func speakerOf(t *survey.Table) speaker {
 
 // reserves reports whether only the backend may choose the value of a column.
 func (s speaker) reserves(column string) bool {
-	return s.column != "" && (column == s.column || replyName.MatchString(snake(column)))
+	return s.column != "" && (column == s.column || replyName.MatchString(snake.Case(column)))
 }

@@ -9,15 +9,12 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/row"
 )
 
 // These match names in snake_case.
 var (
-	secretName = regexp.MustCompile(`passw(or)?d|passphrase|secret|apikey|(^|_)(pass|pwd?|token|jwt|hash|hashed|digest|salt|t?otp|pin|ssn|cvv|cvc|encrypted|ciphertext|credentials?|` +
-		`(api|private|access|session|signing|encryption|license|auth)_keys?|(recovery|backup|reset|verification|invite)_codes?|card_number|session_data)(_|$)|^tokens$`)
-	secretNumber  = regexp.MustCompile(`passw(or)?d|secret|(^|_)(t?otp|pin|ssn|cvv|cvc|codes?|card_number)(_|$)`)
-	secretTable   = regexp.MustCompile(`(^|_)(token|secret|credential|api_key|apikey|verification)s?$`)
 	createdName   = regexp.MustCompile(`^((created|inserted)(_at|_on)?|date_(created|joined))$`)
 	updatedName   = regexp.MustCompile(`^(last_|date_)?(updated|modified)(_at|_on)?$`)
 	positionName  = regexp.MustCompile(`^(position|sort_order|sort_key|order)$`)
@@ -41,18 +38,6 @@ func usesLaravel(db *survey.Database) bool {
 	return slices.ContainsFunc(db.Tables, func(t *survey.Table) bool {
 		return t.Table == "migrations" && t.Def != nil && t.Def.Column("migration") >= 0 && t.Def.Column("batch") >= 0
 	})
-}
-
-func looksSecret(t *survey.Table, c row.Column) bool {
-	name := snake(c.Name)
-	if c.Type.Kind == row.Bool || strings.HasSuffix(name, "_at") || c.Type.Kind == row.Int && (strings.HasSuffix(name, "_id") || strings.HasSuffix(name, "_count")) {
-		return false
-	}
-	// A number of tokens is a quantity, but a PIN may be stored as a number.
-	if slices.Contains([]row.Kind{row.Int, row.Float, row.Numeric}, c.Type.Kind) && !secretNumber.MatchString(name) {
-		return false
-	}
-	return secretName.MatchString(name) || secretTable.MatchString(snake(t.Table)) && slices.Contains([]string{"key", "value", "code"}, name)
 }
 
 // vectorType matches a declared type, which may have a schema, a size and array brackets.
@@ -108,5 +93,5 @@ func takesUUID(t *survey.Table, c row.Column) bool {
 		}
 	}
 	isReference := slices.ContainsFunc(t.ForeignKeys, func(k survey.ForeignKey) bool { return slices.Contains(k.Columns, c.Name) })
-	return len(t.Def.Key) == 1 && !isReference && (c.Type.Kind == row.UUID || c.Type.Kind == row.Text && slices.Contains([]string{"id", "uuid"}, snake(c.Name)))
+	return len(t.Def.Key) == 1 && !isReference && (c.Type.Kind == row.UUID || c.Type.Kind == row.Text && slices.Contains([]string{"id", "uuid"}, snake.Case(c.Name)))
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -60,7 +61,9 @@ func (p *Plan) proposeMutations(e *Entity) {
 		e.writable = nil
 	}
 	if e.hasPolicies() && p.shapes[t.Name].person {
-		harmless := func(column string) bool { return !privilegeName.MatchString(snake(column)) && snake(column) != "role" }
+		harmless := func(column string) bool {
+			return !privilegeName.MatchString(snake.Case(column)) && snake.Case(column) != "role"
+		}
 		if privileges := slices.DeleteFunc(slices.Clone(e.writable), harmless); len(privileges) > 0 {
 			e.Notes = append(e.Notes, "check that a policy or a trigger protects these writable columns: "+strings.Join(privileges, ", "))
 		}
@@ -105,7 +108,7 @@ func (p *Plan) readOnlyReason(e *Entity) string {
 // mayGrantAccess reports whether a column is a privilege, or a reference that no rule can check.
 // Privileges have too many names to list, so a user's own row has a list of harmless ones instead.
 func (p *Plan) mayGrantAccess(e *Entity, column string) bool {
-	s, name := p.shapes[e.Table.Name], snake(column)
+	s, name := p.shapes[e.Table.Name], snake.Case(column)
 	switch {
 	case e.hasPolicies():
 		return false
@@ -116,7 +119,7 @@ func (p *Plan) mayGrantAccess(e *Entity, column string) bool {
 	}
 	stem, isID := strings.CutSuffix(name, "_id")
 	isKind := strings.HasSuffix(name, "_type") && slices.ContainsFunc(e.Table.Def.Columns, func(c row.Column) bool {
-		return snake(c.Name) == strings.TrimSuffix(name, "_type")+"_id"
+		return snake.Case(c.Name) == strings.TrimSuffix(name, "_type")+"_id"
 	})
 	return privilegeName.MatchString(name) || ownerName.MatchString(name) || name == "org" || name == "tenant" ||
 		isID && tenantTable.MatchString(stem) || isKind || polymorphic(e.Table, column)
@@ -145,7 +148,7 @@ func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, 
 		inputs[k] = parameter(t.Def.Columns[k].Name, taken)
 	}
 	for i, c := range t.Def.Columns {
-		name, key, now := snake(c.Name), slices.Contains(t.Def.Key, i), p.now(t, c)
+		name, key, now := snake.Case(c.Name), slices.Contains(t.Def.Key, i), p.now(t, c)
 		// Under row-level security, a statement may name only the granted columns.
 		mayInsert := !e.hasPolicies() || slices.Contains(access.Insert.Columns, c.Name)
 		mayUpdate := !e.hasPolicies() || slices.Contains(access.Update.Columns, c.Name)

@@ -2,26 +2,15 @@ package scaffold
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
-)
 
-var (
-	wordBoundary = regexp.MustCompile(`[A-Z][a-z]`)
-	afterLower   = regexp.MustCompile(`([a-z0-9])([A-Z])`)
-	word         = regexp.MustCompile(`[a-z0-9]+`)
+	"github.com/tidewire/tidewire/internal/snake"
 )
-
-// snake returns the ASCII words of a name in snake_case.
-func snake(name string) string {
-	name = afterLower.ReplaceAllString(wordBoundary.ReplaceAllString(name, "_$0"), "${1}_$2")
-	return strings.Join(word.FindAllString(strings.ToLower(name), -1), "_")
-}
 
 // camel returns an identifier of at most 56 bytes, which leaves room for a number.
 func camel(name string) string {
-	words := strings.Split(cmp.Or(snake(name), "item"), "_")
+	words := strings.Split(cmp.Or(snake.Case(name), "item"), "_")
 	for i := 1; i < len(words); i++ {
 		words[i] = strings.ToUpper(words[i][:1]) + words[i][1:]
 	}

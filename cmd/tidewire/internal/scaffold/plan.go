@@ -11,10 +11,12 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/rls"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
+	"github.com/tidewire/tidewire/internal/db/secrets"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -102,7 +104,7 @@ func New(db *survey.Database, o Options) *Plan {
 		for i, c := range e.Table.Def.Columns {
 			if c.Unreadable {
 				e.Notes = append(e.Notes, "the database role may not read "+c.Name)
-			} else if looksSecret(e.Table, c) || isVector(e.Table, c) && !slices.Contains(e.Table.Def.Key, i) {
+			} else if secrets.Likely(e.Table.Table, c) || isVector(e.Table, c) && !slices.Contains(e.Table.Def.Key, i) {
 				e.Hide = append(e.Hide, c.Name)
 			} else if !e.hasPolicies() || slices.Contains(e.policies.Select.Columns, c.Name) {
 				e.shown = append(e.shown, c.Name)
@@ -171,7 +173,7 @@ func (p *Plan) selectTables(o Options) map[row.Name]string {
 			p.Skipped = append(p.Skipped, Skipped{from, reason})
 			continue
 		}
-		base := cmp.Or(snake(t.Table), "item")
+		base := cmp.Or(snake.Case(t.Table), "item")
 		e := &Entity{Name: p.entityNames.take(camel(singular(base))), From: from, Table: t, list: p.names.take(camel(plural(base)))}
 		p.Entities, p.byTable[t.Name], entities[t.Name] = append(p.Entities, e), e, e.Name
 	}
@@ -192,7 +194,7 @@ func (p *Plan) skipReason(t *survey.Table, o Options) string {
 		return "the name of its schema has a dot"
 	case unusable(t.Table) || slices.ContainsFunc(t.Def.Columns, func(c row.Column) bool { return unusable(c.Name) }):
 		return "a name is empty or not UTF-8"
-	case slices.ContainsFunc(t.Def.Key, func(k int) bool { return looksSecret(t, t.Def.Columns[k]) }):
+	case slices.ContainsFunc(t.Def.Key, func(k int) bool { return secrets.Likely(t.Table, t.Def.Columns[k]) }):
 		return "its primary key looks secret, and clients always receive the key"
 	case holdsCredentials(t) && !p.users[t.Name] && !named && (!forClients || keyMayBeCookie(t)):
 		return "it seems to hold login sessions or credentials; if not, name it in init --tables"

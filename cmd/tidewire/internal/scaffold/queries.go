@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -121,7 +122,7 @@ func (p *Plan) noteJunction(e *Entity) {
 		return
 	}
 	for name := range e.Table.Columns {
-		if name != "id" && name != keys[0].Columns[0] && name != keys[1].Columns[0] && !createdName.MatchString(snake(name)) && !updatedName.MatchString(snake(name)) {
+		if name != "id" && name != keys[0].Columns[0] && name != keys[1].Columns[0] && !createdName.MatchString(snake.Case(name)) && !updatedName.MatchString(snake.Case(name)) {
 			return
 		}
 	}
@@ -132,10 +133,10 @@ func (p *Plan) noteJunction(e *Entity) {
 }
 
 func relationName(k survey.ForeignKey) string {
-	if name := strings.TrimSuffix(snake(k.Columns[0]), "_id"); len(k.Columns) == 1 && len(name) > 2 {
+	if name := strings.TrimSuffix(snake.Case(k.Columns[0]), "_id"); len(k.Columns) == 1 && len(name) > 2 {
 		return camel(name)
 	}
-	return camel(singular(snake(k.Table)))
+	return camel(singular(snake.Case(k.Table)))
 }
 
 func (e *Entity) shows(columns []string) bool {
@@ -150,7 +151,7 @@ func (e *Entity) isKey(columns []string) bool {
 // order sorts by position, or else newest first. An integer key is preferred: it has an index.
 func (e *Entity) order() string {
 	find := func(pattern *regexp.Regexp) int {
-		return slices.IndexFunc(e.shown, func(name string) bool { return pattern.MatchString(snake(name)) })
+		return slices.IndexFunc(e.shown, func(name string) bool { return pattern.MatchString(snake.Case(name)) })
 	}
 	if i := find(positionName); i >= 0 {
 		return survey.Quote(e.shown[i])

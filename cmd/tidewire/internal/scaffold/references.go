@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -17,7 +18,7 @@ func (p *Plan) referenceRule(e *Entity, k survey.ForeignKey) string {
 	t, rule := e.Table, p.visibleTarget(k)
 	if column := k.Columns[0]; p.users[k.Name] && slices.Contains(p.shapes[t.Name].users, column) {
 		rule = isActor(column) // nobody may fill in approved_by for somebody else
-		if assigneeName.MatchString(snake(column)) || recipientName.MatchString(snake(column)) {
+		if assigneeName.MatchString(snake.Case(column)) || recipientName.MatchString(snake.Case(column)) {
 			if colleague := p.hasMember(t, survey.Quote(t.Table)+"."+survey.Quote(column), 0); colleague != "" {
 				rule += " OR " + colleague
 			} else {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -151,7 +152,7 @@ func (p *Plan) memberRule(m membership, user string) string {
 		where = "(" + where + " OR " + strings.Join(groups, " OR ") + ")"
 	}
 	for _, c := range m.table.Def.Columns {
-		name, set, unset := snake(c.Name), " IS TRUE", " IS NOT TRUE"
+		name, set, unset := snake.Case(c.Name), " IS TRUE", " IS NOT TRUE"
 		if strings.HasSuffix(name, "_at") {
 			set, unset = " IS NOT NULL", " IS NULL"
 		}
@@ -193,7 +194,7 @@ func (p *Plan) groupRules(m membership, user string) (rules []string) {
 
 var groupTable = regexp.MustCompile(`(^|_)(group|team)$`)
 
-func isGroup(k survey.ForeignKey) bool { return groupTable.MatchString(singular(snake(k.Table))) }
+func isGroup(k survey.ForeignKey) bool { return groupTable.MatchString(singular(snake.Case(k.Table))) }
 
 // writeRule checks the references that clients can set. It repeats the test of the owner, so
 // that showing a row to more users does not let them change it.

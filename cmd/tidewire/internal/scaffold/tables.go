@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -36,10 +37,10 @@ var (
 		`(avatar|image|picture|photo|website)(_url)?|locale|language|time_?zone|theme)$`)
 )
 
-func noun(t *survey.Table) string { return singular(snake(t.Table)) }
+func noun(t *survey.Table) string { return singular(snake.Case(t.Table)) }
 
 func hasColumn(t *survey.Table, pattern *regexp.Regexp) bool {
-	return slices.ContainsFunc(t.Def.Columns, func(c row.Column) bool { return pattern.MatchString(snake(c.Name)) })
+	return slices.ContainsFunc(t.Def.Columns, func(c row.Column) bool { return pattern.MatchString(snake.Case(c.Name)) })
 }
 
 // soleKey returns the primary key if it is one column, and otherwise "".
@@ -69,7 +70,7 @@ func keyMayBeCookie(t *survey.Table) bool {
 // onlyLinks reports whether a table has nothing but keys and timestamps.
 func onlyLinks(t *survey.Table) bool {
 	return !slices.ContainsFunc(t.Def.Columns, func(c row.Column) bool {
-		name := snake(c.Name)
+		name := snake.Case(c.Name)
 		return name != "id" && !strings.HasSuffix(name, "_id") && !strings.HasSuffix(name, "_at") && !createdName.MatchString(name) &&
 			!updatedName.MatchString(name) && !refers(t.ForeignKeys, c.Name)
 	})
@@ -86,7 +87,7 @@ func findUsers(db *survey.Database) map[row.Name]bool {
 	for _, t := range db.Tables {
 		score[t.Name] += map[string]int{"user": 1000, "auth_user": 1000, "profile": 1}[noun(t)]
 		for _, k := range t.ForeignKeys {
-			if name := snake(k.Columns[0]); name == "user_id" || ownerName.MatchString(name) && usersTable.MatchString(snake(k.Table)) {
+			if name := snake.Case(k.Columns[0]); name == "user_id" || ownerName.MatchString(name) && usersTable.MatchString(snake.Case(k.Table)) {
 				score[k.Name] += 2
 			}
 		}
@@ -100,7 +101,7 @@ func findUsers(db *survey.Database) map[row.Name]bool {
 	users := map[row.Name]bool{best: true}
 	for _, t := range db.Tables {
 		for _, k := range t.ForeignKeys {
-			if k.Columns[0] == soleKey(t) && (t.Name == best || k.Name == best && usersTable.MatchString(snake(t.Table))) {
+			if k.Columns[0] == soleKey(t) && (t.Name == best || k.Name == best && usersTable.MatchString(snake.Case(t.Table))) {
 				users[t.Name], users[k.Name] = true, true
 			}
 		}
@@ -154,7 +155,7 @@ func (p *Plan) classify() {
 func withImpliedKeys(t *survey.Table, byNoun map[row.Name]*survey.Table) []survey.ForeignKey {
 	keys := slices.Clone(t.ForeignKeys)
 	for _, c := range t.Def.Columns {
-		stem, isID := strings.CutSuffix(snake(c.Name), "_id")
+		stem, isID := strings.CutSuffix(snake.Case(c.Name), "_id")
 		if stem == "parent" {
 			stem = noun(t)
 		}
@@ -168,9 +169,9 @@ func withImpliedKeys(t *survey.Table, byNoun map[row.Name]*survey.Table) []surve
 
 // polymorphic recognizes a reference whose table another column names, as in Rails and Django.
 func polymorphic(t *survey.Table, column string) bool {
-	stem, isID := strings.CutSuffix(snake(column), "_id")
+	stem, isID := strings.CutSuffix(snake.Case(column), "_id")
 	return isID && slices.ContainsFunc(t.Def.Columns, func(c row.Column) bool {
-		return snake(c.Name) == stem+"_type" || stem == "object" && c.Name == "content_type_id"
+		return snake.Case(c.Name) == stem+"_type" || stem == "object" && c.Name == "content_type_id"
 	})
 }
 
@@ -184,7 +185,7 @@ func (p *Plan) findOwner(t *survey.Table, s *shape) {
 		}
 	}
 	for _, c := range t.Def.Columns {
-		if !ownerName.MatchString(snake(c.Name)) {
+		if !ownerName.MatchString(snake.Case(c.Name)) {
 			continue
 		}
 		if !refers(s.keys, c.Name) && !polymorphic(t, c.Name) {
@@ -214,7 +215,9 @@ type membership struct {
 func (p *Plan) noteMembership(t *survey.Table, s *shape) {
 	user := s.owner
 	if !s.person {
-		i := slices.IndexFunc(s.users, func(c string) bool { return memberName.MatchString(snake(c)) && !strings.Contains(snake(c), "_by") })
+		i := slices.IndexFunc(s.users, func(c string) bool {
+			return memberName.MatchString(snake.Case(c)) && !strings.Contains(snake.Case(c), "_by")
+		})
 		if i < 0 {
 			return
 		}
@@ -222,7 +225,7 @@ func (p *Plan) noteMembership(t *survey.Table, s *shape) {
 	}
 	var named, tenants []survey.ForeignKey
 	for _, k := range s.parents {
-		if name := singular(snake(k.Table)); !s.person && (len(s.parents) == 1 || strings.Contains(snake(t.Table), name)) {
+		if name := singular(snake.Case(k.Table)); !s.person && (len(s.parents) == 1 || strings.Contains(snake.Case(t.Table), name)) {
 			named = append(named, k)
 		} else if tenantTable.MatchString(name) {
 			tenants = append(tenants, k)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -27,7 +28,7 @@ var (
 // user returns the first user column whose name matches, or "".
 func (s *shape) user(pattern *regexp.Regexp) string {
 	for _, column := range s.users {
-		if pattern.MatchString(snake(column)) {
+		if pattern.MatchString(snake.Case(column)) {
 			return column
 		}
 	}
@@ -35,11 +36,11 @@ func (s *shape) user(pattern *regexp.Regexp) string {
 }
 
 // authored reports whether the owner column only records who created the row.
-func (s *shape) authored() bool { return authorName.MatchString(snake(s.owner)) }
+func (s *shape) authored() bool { return authorName.MatchString(snake.Case(s.owner)) }
 
 // attributes reports whether a column records who created or last changed the row.
 func (s *shape) attributes(column string) bool {
-	return slices.Contains(s.users, column) && (authorName.MatchString(snake(column)) || editorName.MatchString(snake(column)))
+	return slices.Contains(s.users, column) && (authorName.MatchString(snake.Case(column)) || editorName.MatchString(snake.Case(column)))
 }
 
 // inTenant reports whether a table is a tenant, or refers to one through tables not yet seen.
@@ -49,7 +50,7 @@ func (p *Plan) inTenant(name row.Name, seen map[row.Name]bool) bool {
 		return false
 	}
 	seen[name] = true
-	return p.members[name] != nil || tenantTable.MatchString(singular(snake(name.Table))) ||
+	return p.members[name] != nil || tenantTable.MatchString(singular(snake.Case(name.Table))) ||
 		slices.ContainsFunc(s.parents, func(k survey.ForeignKey) bool { return p.inTenant(k.Name, seen) })
 }
 

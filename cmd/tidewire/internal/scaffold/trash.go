@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/internal/snake"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -21,7 +22,7 @@ type trash struct {
 // findTrash recognizes an optional deleted_at. Policies decide for themselves what a deletion is.
 func (p *Plan) findTrash(e *Entity) (found trash) {
 	for _, c := range e.Table.Def.Columns {
-		switch name := snake(c.Name); {
+		switch name := snake.Case(c.Name); {
 		case c.NotNull || c.Computed || c.Unreadable:
 		case name == "deleted_at":
 			found.at = c.Name

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/secrets"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/survey"
@@ -44,7 +45,7 @@ func viewColumns(t *survey.Table) (shown []row.Column, secret []string) {
 	for _, c := range t.ViewColumns {
 		switch {
 		case t.Columns[c.Name].Select&survey.SignedIn == 0:
-		case looksSecret(t, c), isVector(t, c):
+		case secrets.Likely(t.Table, c), isVector(t, c):
 			secret = append(secret, c.Name)
 		default:
 			shown = append(shown, c)
@@ -150,7 +151,7 @@ func (p *Plan) relationCaution(read sqlinfo.Relation, o Options) string {
 	for _, c := range t.Def.Columns {
 		switch {
 		case !read.Whole && !slices.Contains(read.Columns, c.Name):
-		case looksSecret(t, c):
+		case secrets.Likely(t.Table, c):
 			return "whose column " + c.Name + " looks secret"
 		case c.Unreadable || t.Columns[c.Name].Select&survey.SignedIn == 0:
 			return "whose column " + c.Name + " is not granted"

@@ -54,7 +54,7 @@ func (t *typeModel) committedRecords(m server.DeclaredMutation) string {
 		e := t.entities[w.Entity]
 		var columns []int
 		for i, c := range e.table.Columns {
-			if slices.Contains(e.table.Key, i) || e.columns == nil && !c.Unreadable || slices.Contains(e.columns, c.Name) {
+			if slices.Contains(e.table.Key, i) || e.columns == nil && !c.Unreadable && !c.Secret || slices.Contains(e.columns, c.Name) {
 				columns = append(columns, i)
 			}
 		}

@@ -130,7 +130,8 @@ func (t *typeModel) addEntities(ctx context.Context, db feed.Database) (*exposur
 	}
 	for name, e := range t.entities {
 		for i, c := range e.table.Columns {
-			if slices.Contains(e.table.Key, i) || shown.Shown(name, e.table.Name, c.Name) {
+			isWithheld := c.Secret && !slices.Contains(e.columns, c.Name)
+			if slices.Contains(e.table.Key, i) || !isWithheld && shown.Shown(name, e.table.Name, c.Name) {
 				e.shown = append(e.shown, i)
 			}
 		}
