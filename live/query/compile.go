@@ -182,7 +182,7 @@ type compiler struct {
 	expanded []string
 	// inRepetition means that one of those is being expanded again.
 	inRepetition bool
-	// repeatedSources counts the tables of such repetitions, and of the second test of a [denyList].
+	// repeatedSources counts the tables of such repetitions, and of a [denyList]'s second test.
 	repeatedSources int
 	// generates means that the current text is the join of an include, or an order by one.
 	generates bool

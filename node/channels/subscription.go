@@ -199,7 +199,7 @@ func (s *subscription) subscribed(at stream.Position, recovered *bool) wire.Repl
 	return r
 }
 
-// start finds where the subscription begins. recovered is nil if the client did not name a position.
+// start finds where the subscription begins. recovered is nil if the client named no position.
 func (s *subscription) start(ctx context.Context, since *wire.Since) (at stream.Position, recovered *bool, err error) {
 	head, err := s.visibleHead(ctx)
 	if err != nil {

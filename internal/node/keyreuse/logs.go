@@ -23,8 +23,8 @@ func FindLog(ctx context.Context, store stream.Store, log string) (Retained, err
 // LogReader reads one log, as [stream.Store.Read] does.
 type LogReader func(ctx context.Context, after stream.Position, limit int) (stream.Page, error)
 
-// LastWithheld returns the position of the last entry up to [Generation.WithheldUntil] in a log with
-// a given head. It makes a binary search.
+// LastWithheld returns the position of the last entry up to [Generation.WithheldUntil] in a log
+// with a given head. It makes a binary search.
 func LastWithheld(ctx context.Context, read LogReader, head stream.Head, until time.Time) (stream.Position, error) {
 	low, high := head.First-1, head.Offset
 	for low < high {

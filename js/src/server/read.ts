@@ -12,8 +12,8 @@ export interface ReadOptions {
   /**
    * The user for whom the rows of a live query are read: `{ id, claims }`, as `connect` returns it
    * and handlers get it. If it has other members, they are the claims instead, as in
-   * `{ id, org }`. Default: an anonymous user. If it has an id, the query's guard is asked, so give it
-   * the claims that the guard reads.
+   * `{ id, org }`. Default: an anonymous user. If it has an id, the query's guard is asked, so
+   * give it the claims that the guard reads.
    */
   readonly actor?:
     | { readonly id: string | number | undefined; readonly claims?: object | undefined }
