@@ -112,8 +112,8 @@ func jobsOf(stage, folder string) ([]job, error) {
 	case "mysql-8.0", "mysql-8.4", "mysql-9.6", "mariadb":
 		return mysqlJobs("scripts/mysql-tests")
 	case "long-race":
-		// In these two packages, the server is a separate process.
-		return wholeJobs(raceFlags, "./...", "./test/faults", "./test/compat")
+		// In these packages, the server is a separate process.
+		return wholeJobs(raceFlags, "./...", "./test/faults", "./test/protocol", "./test/stored")
 	case "long-go":
 		return wholeJobs(nil, "./...", "./test/faults", "./test/integration")
 	case "long-integration":

@@ -1,0 +1,10 @@
+CREATE TABLE projects (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(100) NOT NULL);
+CREATE TABLE members (
+  project_id INT NOT NULL, user_id VARCHAR(100) NOT NULL, PRIMARY KEY (project_id, user_id),
+  FOREIGN KEY (project_id) REFERENCES projects (id));
+CREATE TABLE edits (
+  id BIGINT AUTO_INCREMENT PRIMARY KEY, project_id INT NOT NULL, data LONGBLOB NOT NULL,
+  FOREIGN KEY (project_id) REFERENCES projects (id) ON DELETE CASCADE);
+CREATE TABLE cards (id INT PRIMARY KEY, title VARCHAR(100) NOT NULL, org INT NOT NULL);
+INSERT INTO projects VALUES (1, 'Plan');
+INSERT INTO members VALUES (1, 'ann');
