@@ -41,13 +41,6 @@ var apart = [][][]string{
 // standalone says what the areas outside the layers may import, beside their own packages. Nothing
 // but cmd and these rows imports them.
 var standalone = map[string][]string{
-	// Deprecated import paths.
-	"feed":     {"live/feed", "live/feed/feedtest", "live/row"},
-	"query":    {"live/query", "live/row"},
-	"row":      {"live/row"},
-	"postgres": {"storage/postgres"},
-	"sqlite":   {"storage/sqlite"},
-
 	"ackbus":  {"wire"},
 	"client":  {"wire", "presence", "live/row", "internal/backoff", "internal/claims", "internal/fault", "internal/nested", "internal/rawjson", "internal/rowedit"},
 	"console": {},

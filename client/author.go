@@ -112,9 +112,7 @@ func (c *Client) checkAuthor(ctx context.Context, header http.Header, a Author, 
 		if err != nil {
 			return unsent(err)
 		}
-		if now = (Author{Actor: a.Actor}); answer.Author != nil { // an older server does not tell
-			now = *answer.Author
-		}
+		now = answer.Author
 	}
 	if a.Confirmed && a.Actor == now.Actor || !a.Confirmed && sameClaims(a, token, now.Identity) {
 		return nil

@@ -255,8 +255,8 @@ type refusal struct {
 
 // decide tells a final no from what may be possible later.
 func (r *refusal) decide() written {
-	// An older node lacks the route, or its parameter identity.
-	if r.Code == wire.CodeNotFound || r.Code == wire.CodeMethodNotAllowed || r.Code == wire.CodeQueryInvalid {
+	// A wrong URL or proxy says nothing about the write, which must not be lost.
+	if r.Code == wire.CodeNotFound || r.Code == wire.CodeMethodNotAllowed {
 		r.Code = wire.CodeMutationUnknown
 	}
 	if r.Status >= 500 || r.Status == http.StatusUnauthorized || r.Status == http.StatusTooManyRequests || r.Code == wire.CodeMutationUnknown {
@@ -275,7 +275,7 @@ func (r *refusal) decide() written {
 
 // batchAnswer is the response to a request.
 type batchAnswer struct {
-	Author  *Author `json:"author"`
+	Author  Author `json:"author"`
 	Results []struct {
 		Applied
 		Error *refusal `json:"error"`
@@ -405,11 +405,9 @@ func (c *Client) request(ctx context.Context, header http.Header, identity strin
 	if err := json.Unmarshal(text, &answer); err != nil {
 		return answer, fault.Mark(fmt.Errorf("client: invalid response: %w", err))
 	}
-	if a := answer.Author; a != nil {
-		c.mu.Lock()
-		c.login.confirm(header.Get("Authorization"), a.Actor, a.Identity)
-		c.mu.Unlock()
-	}
+	c.mu.Lock()
+	c.login.confirm(header.Get("Authorization"), answer.Author.Actor, answer.Author.Identity)
+	c.mu.Unlock()
 	return answer, nil
 }
 

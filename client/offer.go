@@ -43,13 +43,12 @@ func shortSums(sums []uint64) []byte {
 	return digits
 }
 
-// fits reports whether a list has the checksums of the snapshot from whose items it was made. Older
-// servers send none for the order.
+// fits reports whether a list has the checksums of the snapshot from whose items it was made.
 func (l list) fits(m *incoming) bool {
 	if m.Sum != l.digest() {
 		return false
 	}
-	return m.OrderSum == "" || m.OrderSum == fmt.Sprintf("%016x", row.Checksum(shortSums(l.sums)))
+	return m.OrderSum == fmt.Sprintf("%016x", row.Checksum(shortSums(l.sums)))
 }
 
 // sameList reports whether two inputs differ at most in the window that they choose.

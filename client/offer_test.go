@@ -71,7 +71,7 @@ func TestAnOfferIsKeptUntilItIsAnswered(t *testing.T) {
 		if len(asked) < 2 || asked[1].Have != "" {
 			w.t.Errorf("requests %+v, want a second one without an offer", asked)
 		}
-		w.answer("2", `"items":[[0,2]]`)
+		w.answer("2", fmt.Sprintf(`"items":[[0,2]],"orderSum":"%016x"`, row.Checksum([]byte(asked[0].Have))))
 		w.server.holds(w.next)
 	})
 }

@@ -161,7 +161,7 @@ func (r *rows) subscribedLocked(m *incoming, first bool) func() {
 	return r.changedLocked(nil)
 }
 
-// forbidLocked drops the rows, which earlier servers leave in place.
+// forbidLocked drops the rows. A server that denies a resume sends no empty snapshot.
 func (r *rows) forbidLocked() func() {
 	hadRows := len(r.list.rows) > 0
 	r.list = list{rows: r.list.rows[:0:0]}

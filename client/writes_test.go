@@ -136,15 +136,6 @@ func TestWritesOutlastOutagesUntilCanceled(t *testing.T) {
 	}
 }
 
-func TestWritesWaitForANodeThatKnowsIdentities(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, c := runFlaky(t, `{"status":400,"code":"QUERY_INVALID"}`, nil)
-		time.AfterFunc(5*time.Minute, func() { s.problem.Store("") })
-		_, err := c.Mutate(t.Context(), "write", "bad", client.MutateOptions{})
-		check(t, err)
-	})
-}
-
 func TestConcurrentMutationsKeepTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, c := runFlaky(t, "503", nil)

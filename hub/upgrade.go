@@ -1,7 +1,6 @@
 package hub
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -31,10 +30,6 @@ type UpgradeOptions struct {
 	// Protocol selects a subprotocol among those that the client offers, in its order. Nil selects
 	// none.
 	Protocol func(offered string) bool
-	// Dialect is used if Form is zero.
-	//
-	// Deprecated: Use Form.
-	Dialect Form
 }
 
 // CheckHandshake reports what is wrong with a request to upgrade, or nil. It does not look at the
@@ -77,7 +72,7 @@ func (h *Hub) Upgrade(w http.ResponseWriter, r *http.Request, o UpgradeOptions) 
 		return nil, err
 	}
 	deflate := h.opts.Compression && offersDeflate(r.Header)
-	c, err := h.Attach(r.Context(), cmp.Or(o.Form, o.Dialect), func() (net.Conn, []byte, error) {
+	c, err := h.Attach(r.Context(), o.Form, func() (net.Conn, []byte, error) {
 		return h.upgrade(w, r, o, deflate)
 	})
 	switch {

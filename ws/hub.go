@@ -102,7 +102,6 @@ type Hub struct {
 	cfg     HubConfig
 	started time.Time
 	core    *hub.Hub
-	form    hub.Form // of this hub's clients; see [On]
 	// ctx is the context of Run. It is set before the core accepts a connection.
 	ctx atomic.Pointer[context.Context]
 
@@ -122,7 +121,7 @@ func NewHubWithConfig(cfg HubConfig) *Hub {
 	if cfg.MaxMessageBytes <= 0 {
 		cfg.MaxMessageBytes = DefaultMaxMessageBytes
 	}
-	return newHub(cfg, hub.New(hub.Options{
+	core := hub.New(hub.Options{
 		HeartbeatInterval: cfg.HeartbeatInterval,
 		PongTimeout:       cfg.PongTimeout,
 		WriteTimeout:      cfg.WriteTimeout,
@@ -134,10 +133,7 @@ func NewHubWithConfig(cfg HubConfig) *Hub {
 		MaxChannels:        cfg.MaxChannels,
 		MaxChannelsPerConn: cfg.MaxChannelsPerClient,
 		Logger:             cfg.Logger,
-	}))
-}
-
-func newHub(cfg HubConfig, core *hub.Hub) *Hub {
+	})
 	return &Hub{cfg: cfg, started: time.Now(), core: core}
 }
 
@@ -195,12 +191,7 @@ func (h *Hub) publication(msg Message, policy hub.Policy) (hub.Message, error) {
 	if err != nil {
 		return hub.Message{}, err
 	}
-	return hub.Message{Policy: policy, Encode: func(f hub.Form) []byte {
-		if f != h.form {
-			return nil
-		}
-		return data
-	}}, nil
+	return hub.Message{Policy: policy, Encode: func(hub.Form) []byte { return data }}, nil
 }
 
 // SendProcessOutput sends a line of a process to the channel "process:ID".

@@ -62,10 +62,6 @@ type ReconnectConfig struct {
 	URL string
 	// Headers are sent with each handshake.
 	Headers http.Header
-	// Header is used if Headers is nil.
-	//
-	// Deprecated: Use Headers.
-	Header http.Header
 	// Token returns the token for the next handshake, which sends it as "Authorization: Bearer". It
 	// is called before each handshake, so it can return a new token when the old one has expired.
 	// If the server refuses a token, Connect goes on trying, until Token returns [ErrRefused]. Nil
@@ -138,9 +134,6 @@ func NewReconnectingClient(cfg ReconnectConfig) *ReconnectingClient {
 		if *d <= 0 {
 			*d = v
 		}
-	}
-	if cfg.Headers == nil {
-		cfg.Headers = cfg.Header
 	}
 	if cfg.Dialer != nil {
 		def(&cfg.DialTimeout, cfg.Dialer.HandshakeTimeout)

@@ -65,7 +65,6 @@ func (h *Hub) HandleWebSocket(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	conn, err := h.core.Upgrade(w, r, hub.UpgradeOptions{
-		Form:     h.form,
 		Protocol: func(offered string) bool { return offered == Subprotocol },
 	})
 	if err != nil {

@@ -16,18 +16,6 @@ import (
 
 var update = flag.Bool("update", false, "write testdata from the code")
 
-// checkReleasedTypes runs --check on a file as some releases have generated it.
-func checkReleasedTypes(t *testing.T, conf, name string, want error, releases ...string) {
-	t.Helper()
-	local := fmt.Sprint("--local=", strings.Contains(name, "local"))
-	for _, release := range releases {
-		file := filepath.Join("../../js/testdata", release, "generated", name)
-		if _, _, err := tw(t, nil, "types", "-c", conf, local, "--check", file); !errors.Is(err, want) {
-			t.Errorf("%s: %v, want %v", file, err, want)
-		}
-	}
-}
-
 // The browser package's tests compile the file.
 func TestTypesDefineEachQuery(t *testing.T) {
 	t.Parallel()
@@ -62,18 +50,12 @@ queries:
 	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file); err != nil {
 		t.Errorf("a new file: %v", err)
 	}
-	releases := []string{"released", "e2545df", "084b307f", "bb17bb23", "dc46299f", "ea809360"}
-	checkReleasedTypes(t, conf, "types.gen.ts", nil, releases...)
 	sql(`ALTER TABLE cards ADD COLUMN added TEXT`)
-	checkReleasedTypes(t, conf, "types.gen.ts", errOldTypes, releases...)
 	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file); !errors.Is(err, errOldTypes) || exitCode(err) != exitFailed {
 		t.Errorf("a file without a new column: %v, want %v", err, errOldTypes)
 	}
-	for _, release := range releases {
-		_, _, err := tw(t, nil, "types", "-c", conf, "--check", "../../js/testdata/"+release+"/generated/types.gen.ts")
-		if strings.Contains(fmt.Sprint(err), "would break") {
-			t.Errorf("a new column, with the file of %s: %v", release, err)
-		}
+	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file); strings.Contains(fmt.Sprint(err), "would break") {
+		t.Errorf("a new column: %v", err)
 	}
 	sql(`ALTER TABLE cards DROP COLUMN code`)
 	if _, _, err := tw(t, nil, "types", "-c", conf, "--check", file); !strings.Contains(fmt.Sprint(err), `query "delete": column code was removed`) {
@@ -99,7 +81,7 @@ func TestTypesDescribeOptimisticRows(t *testing.T) {
 		CREATE TABLE comments (id uuid PRIMARY KEY, "issueId" int NOT NULL REFERENCES issues)`); err != nil {
 		t.Fatal(err)
 	}
-	earlier := "database: " + url + `
+	conf := writeConfig(t, "database: "+url+`
 entities:
   - {name: issue, from: issues, visible: org = $actor.o.id, writable: [title, meta]}
   - {name: comment, from: comments, writable: [issueId]}
@@ -114,9 +96,7 @@ queries:
 mutations:
   - {name: addIssue, entity: issue, insert: {title: $title, org: $actor.o.id}, guard: public}
   - {name: addComment, entity: comment, insert: {id: $new.uuid7, issueId: $issue}, guard: public}
-  - {name: move, sql: ["UPDATE issues SET state = $state WHERE id = ANY($ids) RETURNING id, state, secret"], guard: public}`
-	checkReleasedTypes(t, writeConfig(t, earlier), "types-local.gen.ts", nil, "e2545df", "084b307f")
-	out, _, err := tw(t, nil, "types", "--local", "-c", writeConfig(t, earlier+`
+  - {name: move, sql: ["UPDATE issues SET state = $state WHERE id = ANY($ids) RETURNING id, state, secret"], guard: public}
   - {name: setMeta, entity: issue, update: {meta: $meta}, webhooks: [committed], guard: public}
   - name: close
     sql: ["UPDATE issues SET state = $state WHERE title = $title RETURNING id"]
@@ -129,7 +109,8 @@ mutations:
 app: {url: "http://localhost:1", secret: "0123456789abcdef"}
 durable_streams: [{pattern: 'reply.{issue}.{run}', guard: public}]
 documents: [{pattern: 'issue.{id}', guard: public, row: {entity: issue}, updates: issue_updates}]
-`))
+`)
+	out, _, err := tw(t, nil, "types", "--local", "-c", conf)
 	if err != nil {
 		t.Fatal(err)
 	}

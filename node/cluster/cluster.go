@@ -76,14 +76,13 @@ type Node struct {
 	// Address is where other nodes reach it. Empty means that they do not.
 	Address string `json:"address,omitempty"`
 	Build   string `json:"build,omitempty"`
-	// Version is Tidewire's. Earlier versions do not tell theirs.
+	// Version is Tidewire's.
 	Version string `json:"version,omitempty"`
 	// Since and Seen are when it was first and last heard of, by the clock of the store.
 	Since time.Time `json:"since"`
 	Seen  time.Time `json:"seen"`
 	aside bool      // see Among
 	empty bool      // see Vacate
-	waits bool      // it waits for leases before it confirms an order
 	heard time.Time // when it was last heard of since this node is there, by this node's clock
 	twin  bool      // it says the address of this node: this was logged
 }
@@ -169,7 +168,7 @@ type Cluster struct {
 type entry struct {
 	Type    string `json:"type"` // here, gone or out
 	Node    string `json:"node"`
-	Lease   bool   `json:"lease,omitempty"` // the node waits for leases: see lease.go
+	Lease   bool   `json:"lease,omitempty"` // always true; the previous release takes no lease without it
 	Address string `json:"address,omitempty"`
 	Build   string `json:"build,omitempty"`
 	Version string `json:"version,omitempty"`
@@ -555,12 +554,8 @@ func (c *Cluster) heard(e stream.Entry) {
 	n, changed, back := c.nodes[said.Node], false, false
 	switch {
 	case said.Type == "here" && n == nil:
-		n = &Node{Name: said.Node, Address: said.Address, Build: said.Build, Version: said.Version, Since: e.Time, waits: said.Lease}
+		n = &Node{Name: said.Node, Address: said.Address, Build: said.Build, Version: said.Version, Since: e.Time}
 		c.nodes[said.Node] = n
-		if !n.waits {
-			c.Barrier.EndLease()
-			c.Barrier.Request() // The round closes the grant.
-		}
 		changed = true
 		fallthrough
 	case said.Type == "here":

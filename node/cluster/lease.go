@@ -18,11 +18,6 @@ import (
 // For example, with the log [order 1, grant, order 2, order 3], order 2 is confirmed leaseWait
 // after it was stored. Order 3 waits only for what is left of that time, and order 1 does not wait.
 //
-// Nodes of release 084b307f and earlier take a grant for an order to do nothing, and confirm their
-// own orders at once. So leases are used only while every known node announces in its heartbeat
-// that it waits. A node that hears one which does not ends its own lease, and appends an empty
-// order, which ends those of nodes that have not heard it yet.
-//
 // The durations are part of the protocol between nodes: "lease" in a heartbeat stands for them.
 const (
 	leaseTime = 250 * time.Millisecond
@@ -94,28 +89,23 @@ func (r *orderReader) noteJump(last stream.Entry) {
 }
 
 // reviewLease follows a round that has read the log to its end. It takes a lease if it may, and
-// otherwise opens or closes the grant if that is due.
+// otherwise opens the grant if the node is busy.
 func (r *orderReader) reviewLease(ctx context.Context, round barrier.Ticket, began time.Time) {
 	busy := r.activity.countRound()
 	r.mu.Lock()
-	open, allWait := r.grant.open, r.allWaitLocked()
-	// A node whose heartbeat has not come back may not know who has joined.
-	informed := r.nodes[r.name] != nil && time.Since(r.confirmed) < beat+patience
+	open := r.grant.open
 	r.mu.Unlock()
 	switch {
-	case open && !allWait:
-		r.appendAtEnd(ctx, given{By: r.Name()})
-	case open && informed:
+	case open:
 		r.Barrier.Lease(round, began.Add(leaseRenewal), began.Add(leaseTime))
-	case busy && informed && allWait:
-		r.appendAtEnd(ctx, given{By: r.Name(), Grant: true})
+	case busy:
+		r.appendGrant(ctx)
 	}
 }
 
-// appendAtEnd appends an entry that orders nothing, unless another node has appended first. It
-// works in the background, because all delivery waits for the reader. A later round repeats an
-// append that has failed.
-func (r *orderReader) appendAtEnd(ctx context.Context, entry given) {
+// appendGrant appends a grant, unless another node has appended first. It works in the background,
+// because all delivery waits for the reader. A later round repeats an append that has failed.
+func (r *orderReader) appendGrant(ctx context.Context) {
 	if !r.appending.CompareAndSwap(false, true) {
 		return
 	}
@@ -124,27 +114,10 @@ func (r *orderReader) appendAtEnd(ctx context.Context, entry given) {
 		defer r.appending.Store(false)
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
-		if _, err := r.appendOrder(ctx, entry, &end); err != nil {
-			r.Logger.Debug("changing the grant of leases failed", "error", err)
+		if _, err := r.appendOrder(ctx, given{By: r.Name(), Grant: true}, &end); err != nil {
+			r.Logger.Debug("granting leases failed", "error", err)
 		}
 	})
-}
-
-// allWaitLocked reports whether every node that may give an order waits for leases. That includes
-// absent nodes, which may reach the store again before they rejoin.
-func (c *Cluster) allWaitLocked() bool {
-	for _, n := range c.nodes {
-		if !n.waits {
-			return false
-		}
-	}
-	now := c.clockLocked()
-	for _, n := range c.absent {
-		if !n.waits && now.Sub(n.Seen) < absence {
-			return false
-		}
-	}
-	return true
 }
 
 // awaitLeases returns when no node has a lease from before an order. It is called when the order

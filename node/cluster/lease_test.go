@@ -171,57 +171,6 @@ func TestOnlyBusyClustersUseLeasesAndWaitForThem(t *testing.T) {
 	})
 }
 
-// A released node confirms its orders at once. The busy node gets no notification of them, and in
-// the second case none of the released node's arrival either.
-// Shows C11 and C14.
-func TestLeasesEndWhileAReleasedNodeIsThere(t *testing.T) {
-	t.Parallel()
-	for _, deafFromStart := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			engine, f := enginetest.New(), newFleet(t)
-			conn, released := engine.Connect(t), engine.Connect(t)
-			busy, other := f.start(conn), f.start(engine.Connect(t))
-			f.deliver(busy, 10*time.Millisecond)
-			write := func(log, entry string) error {
-				_, err := released.Append(t.Context(), log, []byte(entry), stream.AppendOptions{})
-				return err
-			}
-			say := func(what string) {
-				if err := write(nodesLog, `{"type":"`+what+`","node":"old"}`); err != nil {
-					t.Fatal(err)
-				}
-			}
-			wantLeased := func(when string, after time.Duration, want float64) {
-				t.Helper()
-				time.Sleep(after)
-				if got := busy.leasedDuring(time.Second); got != want {
-					t.Errorf("%s, %.2f of the deliveries had a lease, want %.0f", when, got, want)
-				}
-			}
-			wantLeased("before the released node", 3*time.Second, 1)
-
-			conn.Deaf.Store(deafFromStart)
-			say("here")
-			synctest.Wait()
-			if deafFromStart {
-				time.Sleep(leaseWait)
-			}
-			conn.Deaf.Store(true)
-			f.order(func(actor string) error {
-				other.obeyed.Store(actor, true)
-				return write(ordersLog, `{"do":"disconnect","actor":"`+actor+`","by":"old"}`)
-			})
-			time.Sleep(500 * time.Millisecond)
-			conn.Deaf.Store(false)
-			say("here")
-			wantLeased("beside it", 3*time.Second, 0)
-			wantLeased("while it is taken for dead", 15*time.Second, 0)
-			say("gone")
-			wantLeased("after it has stopped", 3*time.Second, 1)
-		})
-	}
-}
-
 // Calls are slow, notifications never arrive in time, links are cut, and the engine fails over or
 // loses the log.
 // Shows C11.

@@ -83,7 +83,7 @@ func (t *typeModel) writeFamily(b *bytes.Buffer, f family) {
 		}
 		id = unused(id, taken)
 		taken[id] = true
-		fmt.Fprintf(b, "\n%s %s(%s)\n", t.export(id), define, quoted(pattern))
+		fmt.Fprintf(b, "\n%s %s(%s)\n", export(id), define, quoted(pattern))
 	}
 }
 

@@ -30,7 +30,6 @@ type typeModel struct {
 	entities  map[string]*entityType
 	writes    map[string]write.Description
 	returning map[string][]sqltx.Column // by mutation
-	edition   edition
 	// namespace is the name under which the module imports the package's types, if it uses any.
 	namespace string
 	// usesJSON is set once a type refers to [ormJSON].
@@ -251,7 +250,6 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation, rules inputs.Rules)
 	for _, p := range w.Params {
 		typ := t.valueType(p.Type)
 		switch kind := p.Type.Kind; {
-		case t.edition >= withoutRecords:
 		case e != nil:
 			for column, temporary := range e.temporary {
 				if value, _ := w.Values[column].(string); temporary && (value == "$"+p.Name || value == "" && column == p.Name) {
@@ -262,17 +260,17 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation, rules inputs.Rules)
 			typ = "number | string"
 		case kind == row.Timestamp, kind == row.TimestampTZ:
 			typ = "string | Date"
-		case kind == row.JSON && t.edition < looseInputs: // A statement takes a document, or its text.
+		case kind == row.JSON: // A statement takes a document, or its text.
 			typ = "string | " + t.packageType("JsonObject")
 		}
 		if p.List { // Only require reads it.
 			typ = "ReadonlyArray<" + t.valueType(p.Items[0].Type) + ">"
 		}
 		// The database does not tell whether a statement means to take NULL. MutationTypes can.
-		p.Null = p.Null && (e != nil || t.edition >= looseInputs || rules.Find(p.Name) != nil)
+		p.Null = p.Null && (e != nil || rules.Find(p.Name) != nil)
 		members = append(members, t.inputField(rules, p, typ))
 	}
-	if t.edition < withoutRecords && takesTemporaryKey(m, w) {
+	if takesTemporaryKey(m, w) {
 		members = append(members, t.field(w.Key[0], "string", true, false))
 	}
 	return t.inputOf(members)
@@ -324,7 +322,7 @@ func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Descript
 		value := w.Values[c.Name]
 		isRequiredInput := slices.ContainsFunc(w.Params, func(p write.Param) bool { return !p.Optional && isText(value, "$"+p.Name) })
 		supplied := (isRequiredInput || isText(value, "$actor.id")) && !slices.Contains(w.InsertOnly, c.Name) && w.Increments[c.Name] == nil
-		if t.edition < wholeResponses && !supplied && !slices.Contains(e.table.Key, i) && !accesslint.AlwaysReturned(t.cfg, m, entity, c.Name, e.table) {
+		if !supplied && !slices.Contains(e.table.Key, i) && !accesslint.AlwaysReturned(t.cfg, m, entity, c.Name, e.table) {
 			members[n] = "readonly " + t.field(c.Name, t.cellType(c.Type), true, !c.NotNull)
 			restricted = true
 		}
@@ -337,7 +335,7 @@ func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Descript
 
 // mayOmit reports whether some responses of a mutation lack a RETURNING column.
 func (t *typeModel) mayOmit(m config.Mutation, name string) bool {
-	return t.edition < wholeResponses && slices.ContainsFunc(t.returning[m.Name], func(c sqltx.Column) bool {
+	return slices.ContainsFunc(t.returning[m.Name], func(c sqltx.Column) bool {
 		return c.Name == name && c.Origin != "" && !c.Key && !accesslint.AlwaysReturnedBySQL(t.cfg, m, c.Table.Table, c.Origin, t.tableNamed(c.Table))
 	})
 }

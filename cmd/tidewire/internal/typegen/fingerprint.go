@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
-	"github.com/tidewire/tidewire/live"
 	"github.com/tidewire/tidewire/live/query"
 )
 
@@ -32,52 +31,19 @@ func (t *typeModel) inputFingerprint(m server.DeclaredMutation) string {
 
 // queryOptions returns the second argument of defineQuery, with its comma.
 func (t *typeModel) queryOptions(q *query.Query, c config.Query) string {
-	var options []string
-	if t.edition < wholeResponses {
-		options = append(options, fingerprintOption(t.withoutOptions().rowInterface("", c.Entity, q.Table, q.Columns, q.Nested...)))
-	}
+	options := []string{fingerprintOption(t.withoutOptions().rowInterface("", c.Entity, q.Table, q.Columns, q.Nested...))}
 	if names := reservedInputs(q); names != nil {
 		options = append(options, "reserved: "+literal(names))
 	}
 	shape, hasShape := offlineShape(q, c)
 	if t.Local && hasShape {
-		if t.edition >= wholeResponses {
-			removeIdentifiers(&shape)
-		}
 		options = append(options, "shape: "+literal(shape))
 	}
-	if t.Local && t.edition < wholeResponses && c.Entity != "" {
+	if t.Local && c.Entity != "" {
 		options = append(options, "template: "+literal(templateOf(q, c, hasShape)))
 	}
 	if t.ORM {
 		options = append(options, t.queryNames(q))
 	}
-	if options == nil {
-		return ""
-	}
 	return ", { " + strings.Join(options, ", ") + " }"
-}
-
-// removeIdentifiers makes a shape what earlier releases wrote.
-func removeIdentifiers(s *live.Shape) {
-	s.Restricted = false
-	if s.Where != nil {
-		removeSearches(s.Where.Where)
-	}
-	for name, include := range s.Include {
-		include.ID = ""
-		include.Reads = nil
-		include.Counted = nil
-		if include.Shape != nil {
-			removeIdentifiers(include.Shape)
-		}
-		s.Include[name] = include
-	}
-}
-
-func removeSearches(n *query.PredicateNode) {
-	n.Search = nil
-	for _, arg := range n.Args {
-		removeSearches(arg)
-	}
 }

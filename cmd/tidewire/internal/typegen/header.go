@@ -30,9 +30,6 @@ func (o Options) Flags() (flags string) {
 // is the same in all, because `tidewire dev` recognizes its own files by it.
 const optionsPrefix = "// Options:"
 
-// localLine is that line for --local alone.
-const localLine = optionsPrefix + " --local\n"
-
 // OptionsOf returns the options with which a module says that it was generated.
 func OptionsOf(module []byte) Options {
 	_, rest, _ := strings.Cut(string(module), "\n")

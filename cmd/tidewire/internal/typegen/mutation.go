@@ -19,33 +19,28 @@ func (t *typeModel) writeMutation(b *bytes.Buffer, m server.DeclaredMutation) {
 	rules := m.InputRules()
 	var types, options string
 	switch {
-	case t.edition >= looseInputs && m.Write == nil:
-		fmt.Fprintf(b, "\n%s defineMutation(%s)\n", t.export(identifier(m.Name)), quoted(m.Name))
-		return
-	case t.edition >= withoutRecords:
-		types = t.mutationInput(m, rules) + ", null"
 	case m.Write == nil && rules != nil:
 		types = declared("DeclaredInput", ", "+openInput(rules)) + ", " + declared("DeclaredResult", "")
 	case m.Write == nil:
 		types = declared("DeclaredInput", "") + ", " + declared("DeclaredResult", "")
-	case isHandWritten(m) && t.edition < looseInputs:
+	case isHandWritten(m):
 		types = declared("DeclaredInput", ", "+t.mutationInput(m, rules)) + ", " + declared("DeclaredResult", ", "+t.mutationResult(m))
 	default:
 		types = t.mutationInput(m, rules) + ", " + t.mutationResult(m)
 	}
-	if len(t.entities) > 0 && t.edition < looseInputs {
+	if len(t.entities) > 0 {
 		types += ", Entities"
 	}
 	if m.Write != nil || rules != nil {
 		options = t.predictionOf(m, t.writes[m.Name])
 	}
-	fmt.Fprintf(b, "\n%s defineMutation<%s>(%s%s)\n", t.export(identifier(m.Name)), types, quoted(m.Name), options)
+	fmt.Fprintf(b, "\n%s defineMutation<%s>(%s%s)\n", export(identifier(m.Name)), types, quoted(m.Name), options)
 }
 
 // writeMutationTypes declares the interface that an application augments, and the list of the
 // mutations that its backend handles.
 func (t *typeModel) writeMutationTypes(b *bytes.Buffer) {
-	if t.edition >= looseInputs || !slices.ContainsFunc(t.Mutations, isHandWritten) {
+	if !slices.ContainsFunc(t.Mutations, isHandWritten) {
 		return
 	}
 	b.WriteString("\n/** Augment this interface to give an `input` or a `result` to mutations with `sql` or `call`. */\n")
@@ -63,7 +58,7 @@ func (t *typeModel) writeMutationTypes(b *bytes.Buffer) {
 
 // valueType returns the type of what a client may write into a column.
 func (t *typeModel) valueType(of row.Type) string {
-	if typ := t.typeOf(of); typ != "unknown" || t.edition >= looseInputs {
+	if typ := t.typeOf(of); typ != "unknown" {
 		return typ
 	}
 	return t.packageType("JsonInput")
@@ -71,7 +66,7 @@ func (t *typeModel) valueType(of row.Type) string {
 
 // inputOf returns the type of an input with some members.
 func (t *typeModel) inputOf(members []string) string {
-	if len(members) == 0 && t.edition < looseInputs {
+	if len(members) == 0 {
 		return t.packageType("NoInput")
 	}
 	return objectOf(members)

@@ -4,9 +4,6 @@ import "maps"
 
 // siblingsOf returns the other entities of an entity's table, in the order of their declarations.
 func (t *typeModel) siblingsOf(entity string) (names []string) {
-	if t.edition >= wholeResponses {
-		return nil
-	}
 	for _, e := range t.cfg.Entities {
 		if e.Name != entity && t.entities[e.Name].table.Name == t.entities[entity].table.Name {
 			names = append(names, e.Name)
