@@ -1,9 +1,9 @@
-// A denial takes a query's rows from the present client and from a released one.
+// A denial takes a query's rows from the present client and from the previous one.
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
 import * as core from '../src/index.js'
 import { local, type OutboxStorage } from '../src/local/index.js'
-import * as bb17bb23 from '../testdata/bb17bb23/client.js'
+import * as previous from '../testdata/previous/client.js'
 import { SECRET, sign } from './jwt.js'
 import { startPostgres } from './postgres.js'
 import { DemoServer } from './server.js'
@@ -37,7 +37,7 @@ afterAll(async () => {
   await postgres?.stop()
 })
 
-const LIBRARIES = { present: { ...core, local }, bb17bb23 }
+const LIBRARIES = { present: { ...core, local }, previous }
 let users = 0
 
 /** Opens the board for a new user. */
@@ -80,7 +80,7 @@ function open(release: keyof typeof LIBRARIES, transport: 'websocket' | 'stream'
   }
 }
 
-const CASES = (['present', 'bb17bb23'] as const).flatMap((release) =>
+const CASES = (['present', 'previous'] as const).flatMap((release) =>
   (['websocket', 'stream', 'poll'] as const).flatMap((transport) =>
     (['policy', 'guard', 'role'] as const).map((cause) => ({ release, transport, cause })),
   ),
@@ -97,8 +97,7 @@ it.skipIf(!postgres)('a denial empties the result and its stored copy, until acc
 
     if (cause === 'policy') user.leave()
     else user.signInWith(cause === 'guard' ? { level: 'guest' } : { role: 'suspended' })
-    const knowsWhy = release === 'present' || cause !== 'policy'
-    await expect.poll(user.view, options).toBe(knowsWhy ? 'refused TOPIC_FORBIDDEN' : 'live')
+    await expect.poll(user.view, options).toBe('refused TOPIC_FORBIDDEN')
     await expect.poll(user.isStored, options).toBe(false)
 
     if (cause === 'policy') user.join()

@@ -191,13 +191,13 @@ limits: {frames_per_second: 100000, frame_burst: 4096, queue_messages: 4096}`
 // During an upgrade, a page can get the two files from different releases.
 it.each([
   ['both are current', undefined],
-  ['the client is that of bb17bb23', { url: /tidewire\.js$/, file: 'tidewire.js' }],
-  ['the transports are those of bb17bb23', { url: /part=fallback$/, file: 'fallback.js' }],
-])('lets the client at /tidewire.js load its HTTP transports from the server: %s', async (_, released) => {
+  ['the client is that of the previous release', { url: /tidewire\.js$/, file: 'tidewire.js' }],
+  ['the transports are those of the previous release', { url: /part=fallback$/, file: 'fallback.js' }],
+])('lets the client at /tidewire.js load its HTTP transports from the server: %s', async (_, previous) => {
   const page = await (await newContext()).newPage()
-  if (released) {
-    const path = `${import.meta.dirname}/../testdata/bb17bb23/served/${released.file}`
-    await page.route(released.url, (route) => route.fulfill({ path }))
+  if (previous) {
+    const path = `${import.meta.dirname}/../testdata/previous/served/${previous.file}`
+    await page.route(previous.url, (route) => route.fulfill({ path }))
   }
   await page.goto(site.url)
   const url = await proxy({ upgrades: 'reject' })

@@ -75,7 +75,7 @@ beforeAll(async () => {
   const generated = server.file('generated.ts')
   writeFileSync(generated, execFileSync(inject('binary'), ['types', '-c', server.file('tidewire.yaml')]))
   await servePage(site.app, page(generated, server.url))
-  site.app.use(express.static(fileURLToPath(new URL('../testdata/ea809360', import.meta.url))))
+  site.app.use(express.static(fileURLToPath(new URL('../testdata/previous', import.meta.url))))
 })
 afterAll(async () => {
   await browser?.close()
@@ -132,7 +132,7 @@ it('a typed price, a cleared field and a dragged slider each show what the datab
   expect(problems).toEqual([])
 })
 
-it.each(['alone', 'share'])('a released client follows two spellings of a price (tabs: %s)', async (tabs) => {
+it.each(['alone', 'share'])('the previous client follows two spellings of a price (tabs: %s)', async (tabs) => {
   const tab = await browser.newPage()
   const { sockets } = record(tab)
   await allowSlowWorker(tab)

@@ -4,7 +4,7 @@ import type { Browser, Page as Tab } from 'playwright-core'
 import { afterAll, beforeAll, expect, inject, it, onTestFinished } from 'vitest'
 import { allowSlowWorker, launch } from './browser.js'
 import { Fixture } from './fixture.js'
-import type { Page } from './fixtures/released.js'
+import type { Page } from './fixtures/board.js'
 import { SECRET, sign } from './jwt.js'
 import { DemoServer } from './server.js'
 
@@ -30,7 +30,7 @@ entities: [{name: card, from: cards}, {name: note, from: notes}]
 queries: [{name: board, entity: card, order: id, guard: public, include: {notes: {many: note, by: card, order: id}}}]
 `)
   const options = { scripts: { '/relay.js': 'relay/worker.ts' }, globals: { token: sign({ sub: 'ann' }) } }
-  fixture = await Fixture.serve(server.url, 'released.ts', options)
+  fixture = await Fixture.serve(server.url, 'board.ts', options)
 })
 afterAll(async () => {
   await browser?.close()
@@ -38,12 +38,12 @@ afterAll(async () => {
   await server?.stop()
 })
 
-it('a row of over 2 MB stays live alone, and in tabs that a released client joins', async () => {
+it('a row of over 2 MB stays live alone, and in tabs that the previous client joins', async () => {
   const context = await browser.newContext()
   onTestFinished(() => context.close())
   await allowSlowWorker(context)
   const tabs: Tab[] = []
-  for (const [i, search] of ['alone', 'share', 'released=e2545df&share'].entries()) {
+  for (const [i, search] of ['alone', 'share', 'previous&share'].entries()) {
     const tab = await context.newPage()
     await tab.goto(`${fixture.url}/?${search}`)
     await shows(tab, { status: 'live', tabs: search === 'alone' ? undefined : 'shared' })

@@ -47,7 +47,7 @@ async function open(name: string, relay = 'relay/worker.ts'): Promise<void> {
   const options = { scripts: { '/relay.js': relay }, globals: { token: sign({ sub: 'ann' }) } }
   const fixture = await Fixture.serve(server.url, name, options)
   onTestFinished(() => fixture.stop())
-  await tab.goto(`${fixture.url}/?released&share`)
+  await tab.goto(`${fixture.url}/?previous&share`)
 }
 
 /** Holds back mutations until the returned function is called. */
@@ -89,8 +89,8 @@ it('an insert under a membership rule shows at once, and is rolled back if it is
   await shows('ours 9 more')
 })
 
-it('the released client follows a paginated query under a membership rule', async () => {
-  await open('released.ts', '../testdata/released/relay.js')
+it('the previous client follows a paginated query under a membership rule', async () => {
+  await open('board.ts', '../testdata/previous/relay.js')
   const titles = () => expect.poll(() => tab.evaluate(() => page.state().titles))
   await titles().toEqual(['card 9', 'card 8'])
   const release = await holdWrites()

@@ -79,7 +79,7 @@ it('50 clients that vote offline add exactly 50, also if the server is killed be
 })
 
 // The first tab has the outbox's lock, so it sends what the second one writes.
-it.runIf(LONG).each(['a released', 'a current'])(
+it.runIf(LONG).each(['a previous', 'a current'])(
   'a parent with children, made offline, survives a reload and is sent by %s tab',
   async (sender) => {
     const { server, sql } = await startDesk()
@@ -91,7 +91,7 @@ it.runIf(LONG).each(['a released', 'a current'])(
     const [first, tab] = [await context.newPage(), await context.newPage()]
     const shows = (on: Tab, state: object) => expect.poll(() => on.evaluate(() => page.state())).toMatchObject(state)
     const isCurrent = sender === 'a current'
-    await first.goto(`${site.url}/${isCurrent ? '' : '?released'}`)
+    await first.goto(`${site.url}/${isCurrent ? '' : '?previous'}`)
     await shows(first, { status: 'live', durable: true })
     await tab.goto(site.url)
     await tab.evaluate(() => page.open('Desk', []))

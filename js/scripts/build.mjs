@@ -49,8 +49,6 @@ const modules = {
     vue: 'src/vue.ts',
     'tanstack-db': 'src/tanstack-db.ts',
     'orm/index': 'src/orm/index.ts',
-    'query/index': 'src/query/index.ts',
-    'query/react': 'src/query/react.ts',
     'bus/index': 'src/bus/index.ts',
     'devtools/index': 'src/devtools/index.ts',
     'local/index': 'src/local/index.ts',

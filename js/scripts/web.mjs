@@ -80,7 +80,7 @@ const fallbackApart = {
 }
 
 // A page may get the client and its transports from servers of different releases. The members of
-// Begun (src/fallback/race.ts) pass between the two, so they keep the names that bb17bb23 gave them.
+// Begun (src/fallback/race.ts) pass between the two, so they keep their names.
 const releasedNames = {
   mangleProps: /^_(socket|hello|failure)$/,
   mangleCache: { _socket: '_b', _hello: '$b', _failure: 'ac' },

@@ -48,7 +48,6 @@ export {
 } from './held/definitions.js'
 export type { Disposes, Unsubscribe } from './held/dispose.js'
 export type { Standing, Status } from './held/hold.js'
-export type { ChannelStatus } from './held/kind.js'
 export { type DocumentDefinition, defineDocument, defineStream, type StreamDefinition, type StreamName } from './held/names.js'
 export type { ListenOptions, Observable } from './held/observable.js'
 export type { LocalOption } from './link.js'

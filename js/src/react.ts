@@ -3,7 +3,7 @@
  * the page has made, or the one given. Rendering never throws, opens nothing on a server, and shows
  * there what the first render in the browser shows.
  */
-import { useEffect, useMemo, useRef, useState, useSyncExternalStore } from 'react'
+import { useEffect, useState, useSyncExternalStore } from 'react'
 import {
   type ClientOption,
   connectionHook,
@@ -26,7 +26,6 @@ import {
   recordHook,
   rowsHook,
 } from './bind.js'
-import type { Channel, Lost, Message, Skipped } from './channel/channel.js'
 import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from './held/definitions.js'
 import type { StreamName } from './held/names.js'
 import type { Standing } from './held/hold.js'
@@ -36,13 +35,10 @@ import type { MutationDefinition, MutationRef } from './mutation.js'
 import type { PagedState } from './paginate.js'
 import type { QueryState } from './query/state.js'
 import type { ConnectionState } from './socket/state.js'
-import { type ChannelStatus, withKind } from './held/kind.js'
-import { useOptions } from './react-provider.js'
 import { type StreamHook, type StreamHookOptions, streamHook } from './stream/hook.js'
 
 export type { ClientOption, EventListeners, EventOptions, LiveQueryOptions, MessagesHook, MessagesHookOptions, MutationHook, Off, PagedQueryOptions, PresenceHook } from './bind.js'
 export type { StreamHook, StreamHookOptions } from './stream/hook.js'
-export { TidewireProvider, useClient } from './react-provider.js'
 
 function useView<Args extends readonly unknown[], S>(make: () => Hook<Args, S>, ...args: Args): S {
   const [hook] = useState(make)
@@ -54,7 +50,7 @@ function useView<Args extends readonly unknown[], S>(make: () => Hook<Args, S>, 
 
 /** Where the connection is, and who the user is. */
 export function useConnection(options?: ClientOption): ConnectionState {
-  return useView(connectionHook, useOptions(options))
+  return useView(connectionHook, options)
 }
 
 /**
@@ -62,17 +58,17 @@ export function useConnection(options?: ClientOption): ConnectionState {
  * those of {@link MessagesHookOptions}.
  */
 export function useMessages<T extends ChannelTypes>(channel: ChannelRef<T> | string | Off, options?: MessagesHookOptions): MessagesHook<TypeOf<T, 'message'>> {
-  return useView(messagesHook, channel, useOptions(options))
+  return useView(messagesHook, channel, options)
 }
 
 /** The rows of a live query, while mounted. */
 export function useLiveQuery<Row = AnyRow>(query: QueryRef<Row> | string | Off, options?: LiveQueryOptions): QueryState<Row> {
-  return useView(rowsHook, query, useOptions(options))
+  return useView(rowsHook, query, options)
 }
 
 /** A window of a paginated live query, with `hasMore` and `loadMore`. */
 export function usePagedQuery<Row = AnyRow>(query: QueryRef<Row> | string | Off, options?: PagedQueryOptions): PagedState<Row> {
-  return useView(pagesHook, query, useOptions(options))
+  return useView(pagesHook, query, options)
 }
 
 /**
@@ -80,7 +76,7 @@ export function usePagedQuery<Row = AnyRow>(query: QueryRef<Row> | string | Off,
  * while mounted; without, it only looks. Null says nothing. An equal object is not sent again.
  */
 export function usePresence<T extends ChannelTypes>(channel: ChannelRef<T> | string | Off, data?: TypeOf<T, 'presence'> | null, options?: ClientOption): PresenceHook<TypeOf<T, 'presence'>, TypeOf<T, 'state'>> {
-  return useView(presenceHook, channel, data, useOptions(options)) as never
+  return useView(presenceHook, channel, data, options) as never
 }
 
 /**
@@ -88,7 +84,7 @@ export function usePresence<T extends ChannelTypes>(channel: ChannelRef<T> | str
  * arrive.
  */
 export function useEvents<T extends ChannelTypes>(channel: ChannelRef<T> | string | Off, listeners: EventListeners<TypeOf<T, 'message'>>, options?: EventOptions): Standing {
-  return useView(eventsHook, channel, listeners, useOptions(options))
+  return useView(eventsHook, channel, listeners, options)
 }
 
 /**
@@ -96,47 +92,21 @@ export function useEvents<T extends ChannelTypes>(channel: ChannelRef<T> | strin
  * and `rename.error`. The function is always the same.
  */
 export function useMutation<Input, Result>(mutation: MutationDefinition<Input, Result>, options?: ClientOption): MutationHook<Input, Result> {
-  const { _run, pending, error } = useView(mutationHook, [mutation as () => MutationRef], useOptions(options))
+  const { _run, pending, error } = useView(mutationHook, [mutation as () => MutationRef], options)
   return Object.assign(_run, { pending, error }) as never
 }
 
 /** A durable stream from its start, with how it ended, while mounted. */
 export function useStream<Value = unknown>(name: StreamName<Value> | string | Off, options?: StreamHookOptions<Value>): StreamHook<Value> {
-  return useView(streamHook, name, useOptions(options))
+  return useView(streamHook, name, options)
 }
 
 /** A record as the page shows it, whichever list has it. With `tidewire/local`. */
 export function useRecord<Row = AnyRow>(record: RecordRef<Row> | Off, options?: ClientOption): RecordState<Row> {
-  return useView(recordHook, record as RecordRef<never>, useOptions(options))
+  return useView(recordHook, record as RecordRef<never>, options)
 }
 
 /** What waits to be sent, and what was refused. With `tidewire/local`. */
 export function useOutbox(options?: ClientOption): OutboxView {
-  return useView(outboxHook, useOptions(options))
-}
-
-/** @deprecated Use the listeners and options of {@link useEvents}. */
-export interface UseChannelOptions<T extends ChannelTypes> extends Pick<EventOptions, 'last' | 'since' | 'ack'> {
-  readonly onMessage?: (message: Message<TypeOf<T, 'message'>>) => void
-  readonly onSkipped?: (skipped: Skipped) => void
-  readonly onLost?: (lost: Lost) => void
-}
-
-/** @deprecated Use {@link useEvents} or {@link useMessages}. */
-export function useChannel<T extends ChannelTypes>(channel: Channel<T>, options: UseChannelOptions<T> = {}): ChannelStatus {
-  const newest = useRef(options)
-  useEffect(() => {
-    newest.current = options
-  })
-  useEffect(() => {
-    const { last, since, ack } = newest.current
-    const unmounted = new AbortController()
-    const { signal } = unmounted
-    channel.on('message', (message) => newest.current.onMessage?.(message), { signal, last, since, ack })
-    channel.on('skipped', (skipped) => newest.current.onSkipped?.(skipped), { signal })
-    channel.on('lost', (lost) => newest.current.onLost?.(lost), { signal })
-    return () => unmounted.abort()
-  }, [channel])
-  const { subscribe, getSnapshot } = useMemo(() => withKind<ChannelStatus>(channel.state, { loading: 'subscribing', stale: 'subscribing' }), [channel])
-  return useSyncExternalStore(subscribe, getSnapshot, getSnapshot)
+  return useView(outboxHook, options)
 }

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { defineMutation, defineQuery } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
@@ -5,7 +6,7 @@ import { changesOf, corrected } from '../src/local/news.js'
 import { createOutbox } from '../src/local/outbox.js'
 import type { FailedItem } from '../src/local/types.js'
 import type { Shape } from '../src/socket/frames.js'
-import * as release from '../testdata/bb17bb23/client.js'
+import * as previous from '../testdata/previous/client.js'
 import { Device, editIssue, type Filter, type Issue, issue, issues, shapeOf, type Tab } from './device.js'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -25,19 +26,28 @@ async function visit(device: Device, tab: Tab, ref = issues()): Promise<readonly
   return shown
 }
 
+/** A device with the storage of an old client. testdata/README.md says what each sample has. */
+function oldDevice(name: string): Device {
+  const sample = JSON.parse(readFileSync(new URL(`../testdata/bb17bb23/issues/${name}.json`, import.meta.url), 'utf8'))
+  vi.setSystemTime(sample.recordedAt)
+  const device = new Device()
+  for (const [key, text] of Object.entries<string>(sample.storage)) device.texts.set(key, text)
+  Object.assign(device.localStorage, sample.localStorage)
+  return device
+}
+
 describe('a stored result', () => {
-  type Version = { released?: true; fingerprint?: string; build?: string }
+  type Version = { isPrevious?: true; fingerprint?: string; build?: string }
   it.each<[Version, Version, number]>([
     [{ fingerprint: 'a', build: '1' }, { fingerprint: 'a', build: '2' }, 12],
     [{ fingerprint: 'a' }, { fingerprint: 'b' }, 0],
     [{ build: '1' }, { build: '1' }, 12],
     [{ build: '1' }, { build: '2' }, 0],
-    [{ released: true }, { build: '2' }, 12],
-    [{ released: true }, { fingerprint: 'a' }, 0],
-    [{}, { released: true }, 12],
+    [{ isPrevious: true }, {}, 12],
+    [{}, { isPrevious: true }, 12],
   ])('of %j, opened by %j, has %d rows', async (before, after, count) => {
     const device = new Device()
-    const open = ({ build, released }: Version) => device.open({}, { build }, released && (release as never))
+    const open = ({ build, isPrevious }: Version) => device.open({}, { build }, isPrevious && (previous as never))
     const first = open(before)
     await visit(device, first, typed(before.fingerprint))
     await first.close()
@@ -62,11 +72,13 @@ describe('a stored result', () => {
     expect((await visit(device, device.openOffline()))[0]?.version).toBe(1)
   })
 
-  it.each(['this', 'the released'])('of %s client follows a write, a revocation and a filter', async (which) => {
-    const device = new Device()
-    const first = device.open({}, {}, which === 'this' ? undefined : (release as never))
-    for (const ref of [issue({ id: 0 }), issue({ id: 2 }), issues({ state: 0 })]) await visit(device, first, ref)
-    await first.close()
+  it.each(['this', 'an old'])('of %s client follows a write, a revocation and a filter', async (which) => {
+    const device = which === 'this' ? new Device() : oldDevice('filtered')
+    if (which === 'this') {
+      const first = device.open()
+      for (const ref of [issue({ id: 0 }), issue({ id: 2 }), issues({ state: 0 })]) await visit(device, first, ref)
+      await first.close()
+    }
     const second = device.open()
     second.watch(issues({ project: 0, state: 0 }))
     await device.run()
@@ -81,11 +93,18 @@ describe('a stored result', () => {
     expect(await visit(device, offline, issues({ state: 0 }))).toHaveLength(10)
   })
 
-  it('of the released client opens under every build until the server has replaced it', async () => {
-    const device = new Device()
-    const first = device.open({}, { build: '1' }, release as never)
-    await visit(device, first)
-    await first.close()
+  it.each(['handover', 'storage'])('of an old client opens from %s, but not with a fingerprint', async (source) => {
+    for (const fingerprint of [undefined, 'a']) {
+      const device = oldDevice('all')
+      if (source === 'storage') delete device.localStorage['tidewire ws://server.test/v1/socket']
+      const tab = device.openOffline()
+      expect(await visit(device, tab, typed(fingerprint))).toHaveLength(fingerprint ? 0 : 12)
+      await tab.close()
+    }
+  })
+
+  it('of an old client opens under every build until the server has replaced it', async () => {
+    const device = oldDevice('all')
     for (const build of '23') {
       const tab = device.openOffline({}, { build })
       expect(await visit(device, tab), build).toHaveLength(12)
@@ -129,9 +148,9 @@ describe('a row that storage has yet to write, with a second tab', () => {
     return { device, tab, other }
   }
 
-  const cases = ['this', 'the released'].flatMap((which) => [0, 1].map((project) => [which, project] as const))
+  const cases = ['this', 'the previous'].flatMap((which) => [0, 1].map((project) => [which, project] as const))
   it.each(cases)('survives a disconnect and reloads of %s client, beside project %d', async (which, project) => {
-    const code = which === 'this' ? undefined : (release as never)
+    const code = which === 'this' ? undefined : (previous as never)
     const { device, tab, other } = await arrive(code, project)
     for (const one of [tab, other]) one.network = 'down'
     await device.run()
@@ -174,10 +193,7 @@ describe('a row that storage has yet to write, with a second tab', () => {
 })
 
 it('a denial drops the stored results whose tables are unknown, and a change does not', async () => {
-  const device = new Device()
-  const first = device.open({}, {}, release as never)
-  await visit(device, first)
-  await first.close()
+  const device = oldDevice('all')
   for (const [key, text] of device.texts) device.texts.set(key, text.replace('"shape":', '"unused":'))
   device.open().watch(issues({ project: 1 }))
   await device.run()
@@ -269,19 +285,6 @@ describe('upgrade, for a write of the same name', () => {
   const upgrade = (name: string, input: unknown) =>
     name === 'addNote' ? addNote({ ...(input as Columns), kind: `${(input as Columns).kind ?? ''}text` }) : undefined
 
-  async function queued(): Promise<Device> {
-    const device = new Device()
-    const old = device.open({}, {}, release as never)
-    await visit(device, old)
-    old.network = 'down'
-    await device.run()
-    for (const name of ['addNote', 'editNote']) old.client.mutate(release.defineMutation(name)({ note: 1 }) as never)
-    await device.run()
-    await old.close()
-    vi.clearAllTimers()
-    return device
-  }
-
   async function reopen(device: Device) {
     const tab = device.open({ upgrade })
     tab.watch(issues())
@@ -293,7 +296,7 @@ describe('upgrade, for a write of the same name', () => {
   it.each(['MUTATION_REFUSED', 'INPUT_INVALID'].flatMap((code) => [0, 1, 2].map((lost) => [code, lost] as const)))(
     'applies it once and in order after %s, if response %d is lost',
     async (code, lost) => {
-      const device = await queued()
+      const device = oldDevice('queued')
       let responses = 0
       device.rejects = ({ name, input }) => (name === 'addNote' && !input.kind ? code : undefined)
       device.losesResponse = () => ++responses === lost
@@ -304,23 +307,20 @@ describe('upgrade, for a write of the same name', () => {
   )
 
   it.each(['MUTATION_REFUSED', 'INPUT_INVALID'])('converts on retry what an old tab failed with %s', async (code) => {
-    const device = await queued()
+    const device = oldDevice(code.toLowerCase().replace('_', '-'))
     device.rejects = ({ name, input }) => (name === 'addNote' && !input.kind ? code : undefined)
-    const old = device.open({}, {}, release as never)
-    await visit(device, old)
-    await old.close()
     const { tab, failed } = await reopen(device)
     expect(failed()).toEqual([{ note: 1 }])
     local.outbox(tab.client).getSnapshot().failed[0]?.retry()
     await device.run(5000)
-    expect(device.applied.map(({ input }) => input)).toEqual([{ note: 1 }, { note: 1, kind: 'text' }])
+    expect(device.applied.map(({ input }) => input)).toEqual([{ note: 1, kind: 'text' }])
     expect(failed()).toEqual([])
   })
 
   /** Retries in a new tab what an old tab has failed with, and lets an old tab send it. */
   async function retryBesideOldTab(device: Device, retry: (failed: FailedItem) => void) {
     async function sendFromOldTab(): Promise<void> {
-      const old = device.open({}, {}, release as never)
+      const old = device.open({}, {}, previous as never)
       old.watch(issues())
       await device.run(5000)
       await old.close()
@@ -337,7 +337,7 @@ describe('upgrade, for a write of the same name', () => {
   }
 
   it.each(['MUTATION_REFUSED', 'INPUT_INVALID'])('converts after %s a retry that an old tab sends', async (code) => {
-    const device = await queued()
+    const device = oldDevice('queued')
     device.rejects = ({ name, input }) => (name === 'addNote' && !input.kind ? code : undefined)
     await retryBesideOldTab(device, ({ retry }) => {
       device.losesResponse = vi.fn(() => false).mockReturnValueOnce(true)
@@ -349,7 +349,7 @@ describe('upgrade, for a write of the same name', () => {
   })
 
   it('converts once, however often the write is retried', async () => {
-    const device = await queued()
+    const device = oldDevice('queued')
     device.rejects = ({ name }) => (name === 'addNote' ? 'INPUT_INVALID' : undefined)
     for (let i = 0; i < 3; i++) await retryBesideOldTab(device, ({ retry }) => retry())
     expect((await reopen(device)).failed()).toEqual([{ note: 1, kind: 'text' }])
@@ -359,7 +359,7 @@ describe('upgrade, for a write of the same name', () => {
     ['INPUT_INVALID', { kind: 'list' }],
     ['RECORD_GONE', undefined],
   ])('does not convert a retry after %s with the input %j', async (code, input) => {
-    const device = await queued()
+    const device = oldDevice('queued')
     device.rejects = ({ name }) => (name === 'addNote' ? code : undefined)
     await retryBesideOldTab(device, ({ retry }) => {
       device.rejects = () => undefined
@@ -369,13 +369,13 @@ describe('upgrade, for a write of the same name', () => {
   })
 
   it('leaves a write that succeeds as it is', async () => {
-    const device = await queued()
+    const device = oldDevice('queued')
     await reopen(device)
     expect(device.applied.map(({ input }) => input)).toEqual([{ note: 1 }, { note: 1 }])
   })
 
   it('converts once, and never a write of the present definition', async () => {
-    const device = await queued()
+    const device = oldDevice('queued')
     device.rejects = ({ name }) => (name === 'addNote' ? 'MUTATION_REFUSED' : undefined)
     const { tab, failed } = await reopen(device)
     tab.client.mutate(addNote({ kind: 'list' })).accepted.catch(() => {})

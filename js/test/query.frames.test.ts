@@ -125,6 +125,9 @@ describe('the next window of a list', () => {
     ...snapshot([...first, { id: 3 }], 'next'),
     rows: undefined,
     items,
+    orderSum: checksum(haveOf([...first, { id: 3 }]))
+      .toString(16)
+      .padStart(16, '0'),
   })
 
   it('offers the rows that are shown, and keeps their objects', async () => {
@@ -159,10 +162,7 @@ describe('the next window of a list', () => {
     ],
   ])('is %s after the items %j, by the checksum of their order', async (status, runs) => {
     const { socket, next } = await stepped({})
-    const orderSum = checksum(haveOf([...first, { id: 3 }]))
-      .toString(16)
-      .padStart(16, '0')
-    socket.reply({ ...withItems([...runs, { put: { id: 3 } }]), orderSum })
+    socket.reply(withItems([...runs, { put: { id: 3 } }]))
     expect(next.getSnapshot().status).toBe(status)
     expect(socket.of('subscribe')).toHaveLength(status === 'live' ? 2 : 3)
   })

@@ -76,7 +76,6 @@ export class Shop {
   /** Whether it supports `rebase`, as newer servers do. */
   canRebase = true
   /** Whether it knows identities, as servers after a rollback may not. */
-  identifies = true
   latency = () => 10
   loseResponse = () => false
   /** Responds in place of the server. */
@@ -154,7 +153,7 @@ export class Shop {
     if (!this.#sessions.has(socket)) {
       this.#sessions.set(socket, session)
       socket.open()
-      socket.welcome({ actor: sub, ...(this.identifies && { identity: `org:${org}` }) })
+      socket.welcome({ actor: sub, identity: `org:${org}` })
     }
     if (this.lagging) return
     const frames = socket.sent.slice(session.read)
@@ -179,8 +178,6 @@ export class Shop {
     const travel = () => new Promise((resolve) => setTimeout(resolve, this.latency()))
     await travel()
     if (!this.online) throw new TypeError('Failed to fetch')
-    if (!this.identifies && new URL(url).searchParams.has('identity'))
-      return Response.json({ code: 'QUERY_INVALID' }, { status: 400 })
     const { mutations, ...single } = JSON.parse(body)
     const calls: Call[] = mutations ?? [
       { ...single, key: headers['Idempotency-Key'], name: new URL(url).pathname.split('/').at(-1) },

@@ -21,47 +21,6 @@ afterEach(() => {
   vi.unstubAllGlobals()
 })
 
-it.each([
-  ['at once', undefined],
-  ['after a microtask', () => Promise.resolve()],
-  ['after a request', () => delay(10)],
-])('a send function awaits mutations %s', async (_, wait) => {
-  const { client } = new World()
-  const outer = defineMutation<{ n: number }, number>('outer', {
-    async send({ n }): Promise<number> {
-      if (wait) await wait()
-      if (n) await client.mutate(outer({ n: n - 1 })).accepted
-      return client.mutate(save({ n })).accepted
-    },
-  })
-  const { accepted } = client.mutate(outer({ n: 2 }))
-  await vi.advanceTimersByTimeAsync(200)
-  expect(saved).toEqual([0, 1, 2])
-  expect(await accepted).toBe(2)
-})
-
-it('send functions that share a lock await mutations', async () => {
-  const { client } = new World()
-  let lock: Promise<unknown> = delay(10)
-  const upload = defineMutation<{ n: number }>('upload', {
-    send(input) {
-      lock = lock.then(() => client.mutate(save(input)).accepted)
-      return lock
-    },
-  })
-  for (const n of [0, 1, 2]) client.mutate(upload({ n }))
-  await vi.advanceTimersByTimeAsync(200)
-  expect(saved).toEqual([0, 1, 2])
-})
-
-it('a nested write takes the place of its send function', async () => {
-  const { client } = new World()
-  const outer = defineMutation('outer', { send: () => client.mutate(save({ n: 1 })).accepted })
-  for (const write of [save({ n: 0, ms: 90 }), outer({}), save({ n: 2, ms: 5 })]) client.mutate(write)
-  await vi.advanceTimersByTimeAsync(200)
-  expect(saved).toEqual([0, 1, 2])
-})
-
 it('send functions that were queued together keep their order', async () => {
   const { client } = new World()
   const slow = defineMutation<{ n: number }>('slow', { send: ({ n }) => delay(50 - n).then(() => saved.push(n)) })
@@ -74,21 +33,7 @@ const edit = defineMutation<{ n: number; ms: number }>('edit', {
   send: ({ n, ms }) => delay(ms).then(() => saved.push(n)),
 })
 
-it.each([undefined, 10])('writes that a send function makes together keep their order (after %s ms)', async (wait) => {
-  const { client } = new World()
-  const outer = defineMutation('outer', {
-    async send() {
-      if (wait) await delay(wait)
-      const writes = [edit({ n: 0, ms: 50 }), edit({ n: 1, ms: 20 }), save({ n: 2 })]
-      return await Promise.all(writes.map((write) => client.mutate(write).accepted))
-    },
-  })
-  client.mutate(outer({}))
-  await vi.advanceTimersByTimeAsync(200)
-  expect(saved).toEqual([0, 1, 2])
-})
-
-it.each([300, 9000])('writes made during a send function of %i ms wait for it', async (ms) => {
+it.each([300, 50_000])('writes made during a send function of %i ms wait for it', async (ms) => {
   const { client } = new World()
   for (const write of [edit({ n: 0, ms }), edit({ n: 1, ms: 10 }), save({ n: 2 })]) {
     void client.mutate(write).accepted
@@ -110,24 +55,4 @@ it('writes of one mutation keep their order through a request that hangs', async
   }
   await vi.advanceTimersByTimeAsync(5000)
   expect(saved).toEqual([0, 1, 2])
-})
-
-it('writes that nothing awaits never pass a slow send function', async () => {
-  const { client } = new World()
-  void client.mutate(edit({ n: 0, ms: 50_000 })).accepted
-  await vi.advanceTimersByTimeAsync(30)
-  client.mutate(save({ n: 1 }))
-  await vi.advanceTimersByTimeAsync(51_000)
-  expect(saved).toEqual([0, 1])
-})
-
-it.each([10, 20_000])('a send function awaits a write made in a callback after %i ms', async (ms) => {
-  const { client } = new World()
-  const outer = defineMutation<{ n: number }>('outer', {
-    send: (input) => new Promise((resolve) => setTimeout(() => resolve(client.mutate(save(input)).accepted), ms)),
-  })
-  const results = [0, 1].map((n) => client.mutate(outer({ n })).accepted)
-  await vi.advanceTimersByTimeAsync(45_000)
-  expect(saved).toEqual([0, 1])
-  expect(await Promise.all(results)).toEqual([0, 1])
 })

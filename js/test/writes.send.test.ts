@@ -69,6 +69,18 @@ describe.each([
     expect(saved).toEqual([9])
   })
 
+  it('a function that awaits client.mutate stalls, and later writes go on', async () => {
+    const world = new World({ local: withLocal ? local() : undefined })
+    await world.connect()
+    const outer = defineMutation('outer', { send: () => world.client.mutate(save({ n: 1 })).accepted })
+    const outcome = world.client.mutate(outer({})).accepted.catch(({ code }) => code)
+    world.client.mutate(save({ n: 9 }))
+    await vi.advanceTimersByTimeAsync(240_000)
+    expect(await outcome).toBe('MUTATION_STALLED')
+    expect(saved).toContain(9)
+    world.client.close()
+  })
+
   it('another thrown error is retried', async () => {
     const send = vi.fn().mockRejectedValueOnce(new Error('boom')).mockResolvedValue(1)
     expect((await run(defineMutation('ask', { send })({}), 5000)).outcome).toBe(1)

@@ -78,29 +78,6 @@ describe.each([true, false])('local: %s', (withLocal) => {
     expect(shop.applied.map(({ note }) => note).join('')).toBe('hello')
   })
 
-  it.each([
-    [0, 'saved'],
-    // Without an outbox, an attempt during the outage makes the outcome unknown.
-    [1, withLocal ? 'IDENTITY_CHANGED' : 'MUTATION_STALLED'],
-  ])('compares the claims itself after a rollback of the server: tenant %i', async (next, outcome) => {
-    let org = 0
-    const { shop, write } = await open(withLocal, () => tokenOf(org))
-    shop.online = false
-    await shop.run()
-    const mine = write(edit('made before'))
-    org = next
-    await shop.run(60_000, 60)
-    shop.identifies = false
-    shop.online = true
-    await shop.run(60_000, 60)
-    const later = write(addOrder({ note: 'made after' }) as never)
-    await shop.run(5000)
-    expect([mine.outcome, later.outcome]).toEqual([outcome, 'saved'])
-    expect(shop.applied.filter(({ note }) => note === 'made before')).toEqual(
-      next ? [] : [{ org: 0, note: 'made before' }],
-    )
-  })
-
   it('rejects a lost conflict', async () => {
     const { shop, write, line } = await open(withLocal)
     line.note = 'theirs'
@@ -167,7 +144,6 @@ describe.each([true, false])('local: %s', (withLocal) => {
   it.each([
     [502, { code: 'APP_UNAVAILABLE', reason: 'WRITE_FAULT' }, 'MUTATION_STALLED'],
     [502, { code: 'APP_UNAVAILABLE' }, 'pending'],
-    [400, { code: 'QUERY_INVALID' }, 'pending'],
   ])('after minutes of %i %j, a write is %s', async (status, problem, outcome) => {
     const { shop, write } = await open(withLocal)
     shop.intercept = () => Response.json(problem, { status })

@@ -1,6 +1,5 @@
 /** The React hook of `tidewire/ai`. */
 import { useEffect, useMemo, useRef, useState, useSyncExternalStore } from 'react'
-import { useOptions } from '../react-provider.js'
 import type { ChatActions, ChatOptions, ChatSessionHook, ChatState } from './chat-types.js'
 import { createFollowingChat, keyOf } from './hook.js'
 import type { ChatMessage } from './types.js'
@@ -19,8 +18,7 @@ export interface LiveChatHook<Message extends ChatMessage = ChatMessage, Row = u
 export function useLiveChat<Message extends ChatMessage = ChatMessage, Row = unknown>(
   options: ChatOptions<Row>,
 ): ChatSessionHook<Message, Row> {
-  const { id, query } = options
-  const { client } = useOptions(options)
+  const { id, query, client } = options
   const latest = useRef(options)
   useEffect(() => {
     latest.current = options

@@ -1,7 +1,7 @@
 import type { LinkedClient } from '../client.js'
 import { checksum } from '../query/checksum.js'
 import type { Connection } from '../socket/connection.js'
-import { claimsOf, type Fingerprint, sameIdentity } from '../socket/identity.js'
+import { claimsOf, type Fingerprint } from '../socket/identity.js'
 import { kept, recalled } from './disk.js'
 import { storageOf } from './storage.js'
 import type { LocalOptions } from './types.js'
@@ -45,8 +45,6 @@ export class Identity {
   readonly #key: string
   readonly #firstPerson: object
   #confirmedPerson: object | undefined
-  /** The last author with a fingerprint, which an older server does not send. */
-  #bound: Author | undefined
 
   /** `loaded` is called when the last author has been read from the application's own storage. */
   constructor({ _link, _options: { url, token } }: LinkedClient, options: LocalOptions, loaded: () => void) {
@@ -80,19 +78,8 @@ export class Identity {
     const { _person, _me, _identity: identity } = this.#connection
     const author = { user: _me?.actor ?? '', identity, claims: this.#hash(identity) }
     this.#confirmedPerson = _person
-    this.#bound = [author, this._last, this.#bound].find((one) => one?.identity)
     this.#remember(author)
     return author
-  }
-
-  /**
-   * Whether the token has the claims of a fingerprint, decided without the server. A token that is
-   * no JWT has no claims that could change.
-   */
-  _hasClaimsOf(identity: Fingerprint): boolean {
-    const bound = this.#bound
-    const claims = this.#hash(bound?.identity)
-    return !claims || (!!bound && sameIdentity(identity, bound.identity) && claims === bound.claims)
   }
 
   /** Asks the server who the user is. An anonymous client need not. */

@@ -79,7 +79,6 @@ export class Sender {
     const { done, no, later, fault, unsent } = await post(this.#connection, this.#url, {
       body,
       identity: first.identity,
-      sameClaims: () => this.#identity._hasClaimsOf(first.identity),
       signal,
     })
     const announced = this.#connection._spare
@@ -117,7 +116,6 @@ export class Sender {
             body: { input, ...(sentAt && { sentAgoMs: Math.max(0, Date.now() - sentAt) }) },
             key,
             identity,
-            sameClaims: () => this.#identity._hasClaimsOf(identity),
             signal,
           }),
       })) as Outcome

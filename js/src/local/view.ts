@@ -7,7 +7,6 @@ import type { Level } from './level-index.js'
 import { collectLinks, originalsOf } from './links.js'
 import { cached, joinKey, keyedRow, RecordSet, type Shown, same } from './record-set.js'
 import { isLive, type Listed, type Results, type Source } from './results.js'
-import { sameInclude } from './same-include.js'
 
 /** What a view needs of the store. */
 export interface Records {
@@ -141,7 +140,9 @@ export class View implements Context {
       if (best?._isSibling && !isSibling) continue
       for (const index of indexes) {
         const row = index._get(name)
-        if (!row || !wanted || !sameInclude(index._level.include?.[member], wanted)) continue
+        const offered = index._level.include?.[member]
+        const isSame = offered === wanted || (!!wanted?.id && offered?.id === wanted.id)
+        if (!row || !wanted || !isSame) continue
         if (wanted.reads?.some((input) => !same(this._params?.[input], query._shape?.params?.[input]))) continue
         if (!('of' in wanted) || this.#hasSameParams(wanted, query)) best = { _row: row, _isSibling: isSibling }
       }

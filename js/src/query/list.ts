@@ -66,8 +66,8 @@ export function fromItems(frame: ItemsFrame, earlier: List | undefined): List | 
   try {
     const rows = expand(earlier?._entries.map(({ _row }) => _row) ?? [], frame.items) as WireRow[]
     const list = fromSnapshot({ ...frame, rows }, earlier)
-    // The sum is the same for any order. Older servers send no other checksum.
-    const inOrder = !frame.orderSum || BigInt(`0x${frame.orderSum}`) === checksum(shortSums(list, rows.length))
+    // The sum is the same for any order.
+    const inOrder = BigInt(`0x${frame.orderSum}`) === checksum(shortSums(list, rows.length))
     return inOrder && digest(list) === frame.sum ? list : undefined
   } catch {
     return

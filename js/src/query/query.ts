@@ -395,7 +395,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
           show()
         } else if (no === 'subscribe') {
           cut()
-          // The server empties only the rows that it knows of, and earlier servers none.
+          // The server empties only the rows that it knows of.
           if (frame.code === 'TOPIC_FORBIDDEN') {
             list = fromSnapshot({ version: 0, epoch: WITHDRAWN, key: [], rows: [], sum: '' }, undefined)
             self._shown = undefined

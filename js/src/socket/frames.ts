@@ -95,7 +95,7 @@ export interface Shape {
 }
 
 interface IncludeIdentity {
-  /** Equal for includes with the same definition. Earlier servers send none. */
+  /** Equal for includes with the same definition. Old stored results have none. */
   readonly id?: string
   /** The parameters on which its value depends. */
   readonly reads?: readonly string[]
@@ -340,7 +340,7 @@ export interface SnapshotFrame {
 export interface ItemsFrame extends Omit<SnapshotFrame, 'rows'> {
   readonly items: readonly WireItem[]
   /** A checksum of the resulting rows that depends on their order. */
-  readonly orderSum?: string
+  readonly orderSum: string
 }
 
 /** A piece of the text of a snapshot or a patch that is too large for one message. */

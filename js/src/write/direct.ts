@@ -20,8 +20,6 @@ import { copyInput, Deferred, resultOf, underway } from './writing.js'
 const MAX_WRITES = 10_000
 /** Fewer waiting writes are sent one by one, so that each can be cancelled until its turn. */
 const MIN_BATCH = 4
-/** After this time, awaited writes of other mutations may pass a running `send` function. */
-const DEADLOCK_MS = 10_000
 
 interface Entry {
   readonly name: string
@@ -36,8 +34,6 @@ interface Entry {
   /** The values of the connection's `_cleared` under which its user is still signed in. */
   readonly _people: readonly unknown[]
   _identity: Fingerprint
-  /** The claims behind `_identity`, from the token of that time, if it was a JWT. */
-  _identityClaims?: string | undefined
   /** Stands in for the identity when no connection has named one. */
   _claims?: string | undefined
   _progress: Progress
@@ -46,10 +42,6 @@ interface Entry {
   _started?: boolean
   /** Its outcome in the request of an earlier write. */
   _outcome?: Attempt
-  /** Its `send` function has been running for DEADLOCK_MS. */
-  _slow?: boolean
-  /** A `send` function may have taken its promise. */
-  _awaited?: boolean
   /** Ends the delay before a retry. */
   _wake?: () => void
 }
@@ -58,20 +50,16 @@ interface Entry {
  * The writes of a client without `tidewire/local`: in memory, sent in order, one request at a time.
  *
  * A `send` function makes inner writes with the `mutate` of its context, which bypasses this queue.
- * Awaiting `client.mutate` there is deprecated, but released programs do it, and such a write must
- * go first. The stack trace identifies it; where the trace is incomplete, a timeout resolves the
- * deadlock. The timeout alone would not do, because it never reorders the writes of one mutation.
+ * One that awaits `client.mutate` instead waits for itself, so its attempts time out and it stalls.
  */
 class DirectQueue {
   readonly #connection: Connection
   readonly #url: string | URL
   readonly #seen: Seen
   readonly #batchesWrites: boolean
-  #entries = new Set<Entry>()
+  readonly #entries = new Set<Entry>()
   /** It shrinks when a request ends early, because the rest was sent in vain. */
   #batchLimit = MAX_BATCH
-  /** The writes whose `send` function could be running code right now. */
-  readonly #callers = new Set<Entry>()
 
   constructor(client: LinkedClient) {
     this.#connection = client._link._connection
@@ -101,11 +89,6 @@ class DirectQueue {
       _progress: {},
     }
     this.#bindIdentity(entry)
-    if (this.#callers.size && new Error().stack?.includes('tidewireSend')) {
-      this.#entries = new Set(
-        [...this.#entries].flatMap((other) => (this.#callers.has(other) ? [entry, other] : other)),
-      )
-    }
     this.#entries.add(entry)
     this.#advance()
     return underway(
@@ -114,10 +97,6 @@ class DirectQueue {
       undefined,
       async () => this.#cancel(entry),
       () => entry._progress,
-      () => {
-        if (this.#callers.size) entry._awaited = true
-        this.#advance()
-      },
     )
   }
 
@@ -132,24 +111,18 @@ class DirectQueue {
 
   /** Starts the write whose turn it is. */
   #advance(): void {
-    const passed = new Set<string>()
-    for (const entry of this.#entries) {
-      if (passed.has(entry.name)) continue
-      if (!entry._started) {
-        entry._started = true
-        void this.#deliver(entry)
-          .then(entry._result._resolve, (error: TidewireError) =>
-            // An earlier attempt may have been applied, and only its own identity could find out.
-            entry._result._reject(error.code === 'IDENTITY_CHANGED' && entry._sentAt ? stalled(error.message) : error),
-          )
-          .then(() => {
-            this.#entries.delete(entry)
-            this.#advance()
-          })
-      }
-      passed.add(entry.name)
-      if (!entry._slow || ![...this.#entries].some((other) => other._awaited && !passed.has(other.name))) return
-    }
+    const [entry] = this.#entries
+    if (!entry || entry._started) return
+    entry._started = true
+    void this.#deliver(entry)
+      .then(entry._result._resolve, (error: TidewireError) =>
+        // An earlier attempt may have been applied, and only its own identity could find out.
+        entry._result._reject(error.code === 'IDENTITY_CHANGED' && entry._sentAt ? stalled(error.message) : error),
+      )
+      .then(() => {
+        this.#entries.delete(entry)
+        this.#advance()
+      })
   }
 
   async #deliver(entry: Entry): Promise<unknown> {
@@ -196,15 +169,7 @@ class DirectQueue {
     const age = sentAgoMs > 0 && { sentAgoMs }
     entry._sentAt ??= Date.now()
     if (entry.options.send) {
-      const timer = setTimeout(() => {
-        entry._slow = true
-        this.#advance()
-      }, DEADLOCK_MS)
-      const enter = () => this.#callers.add(entry)
-      // Between its first `await` and the next microtask, only the code that queued it can run.
-      queueMicrotask(enter)
-      enter()
-      const attempt = callSend({
+      return callSend({
         _connection: connection,
         _name: name,
         _options: entry.options,
@@ -212,12 +177,6 @@ class DirectQueue {
         _key: key,
         _signal: signal,
         _post: (name, input, key, signal) => this.#post(entry, name, { input, ...age }, key, signal),
-      })
-      this.#callers.delete(entry)
-      return attempt.finally(() => {
-        this.#callers.delete(entry)
-        clearTimeout(timer)
-        entry._slow = false
       })
     }
 
@@ -273,7 +232,6 @@ class DirectQueue {
       body,
       key,
       identity: entry._identity,
-      sameClaims: (token) => claimsOf(token, entry._identity) === entry._identityClaims,
       signal,
       check,
     })
@@ -286,10 +244,7 @@ class DirectQueue {
 
   /** Binds a write to the identity that the server has named, unless it is bound already. */
   #bindIdentity(entry: Entry): void {
-    if (entry._identity) return
-    const { _identity, _tokens: tokens } = this.#connection
-    entry._identity = _identity
-    entry._identityClaims = _identity && claimsOf(tokens._taken ?? tokens._peek(), _identity)
+    entry._identity ||= this.#connection._identity
   }
 
   /** Without a connection, writes are bound to the claims of the first token used after them. */

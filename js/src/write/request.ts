@@ -102,8 +102,6 @@ interface Request {
   readonly body: object
   readonly key?: string
   readonly identity?: Fingerprint
-  /** Whether a token has the claims of `identity`, for a server that cannot check that. */
-  readonly sameClaims?: (token: string | undefined) => boolean
   readonly signal: AbortSignal
   /** Sees the token before it is used, and may throw. */
   readonly check?: (token: string | undefined) => void
@@ -165,14 +163,6 @@ export async function post(connection: Connection, url: string | URL, request: R
     if (status === 401) tokens._refused(token)
     // The claims behind the token have changed. A new connection learns them.
     if (answer?.code === 'IDENTITY_CHANGED' && !connection._stopped) connection._signIn()
-    if (identity && answer?.code === 'QUERY_INVALID') {
-      // An old node rejects the parameter. In a rolling upgrade the write waits for a new one, but
-      // if the connection is to an old node too, there may be none.
-      connection._use()
-      if (!connection._connected || connection._identity) return { later: errorOf(answer), unsent: true }
-      if (!request.sameClaims?.(token)) return { no: new TidewireError('IDENTITY_CHANGED'), unsent: true }
-      return post(connection, url, { ...request, identity: undefined })
-    }
     if (answer?.code) return classify({ ...answer, status })
     const cause = `a proxy, not the Tidewire server, responded with status ${status}`
     if (status === 413) return { no: new TidewireError('BODY_TOO_LARGE', { cause }) }

@@ -11,9 +11,8 @@ const STALL_MS = 120_000
 const DEPLOYMENT_MS = 600_000
 const MIN_FAULTS = 3
 
-/** Whether a code means that the mutation, its route or `?identity=` may not be deployed yet. */
-export const isUndeployed = (code: string) =>
-  /^(MUTATION_UNKNOWN|NOT_FOUND|METHOD_NOT_ALLOWED|QUERY_INVALID)$/.test(code)
+/** Whether a code means that the mutation or its route may not be deployed yet. */
+export const isUndeployed = (code: string) => /^(MUTATION_UNKNOWN|NOT_FOUND|METHOD_NOT_ALLOWED)$/.test(code)
 
 /** Milliseconds to wait after a write's nth fault: 1 s, doubling up to 30 s, plus jitter. */
 export function faultDelay(faults: number, random: () => number): number {

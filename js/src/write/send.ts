@@ -149,21 +149,13 @@ function classifyThrown({ _connection: connection, _name: name, _options: option
   }
 }
 
-/** Marks stack traces for the deprecated detection of inner writes in `direct.ts`. */
-const marker = {
-  // A public name survives minification, and `await` keeps the frame.
-  async tidewireSend(send: () => unknown): Promise<unknown> {
-    return await send()
-  },
-}
-
 async function run(call: Call): Promise<Attempt> {
   const inner = new InnerWrites(call)
   const context = { key: call._key, signal: call._signal, mutate: inner._mutate }
   const { send } = call._options
   let attempt: Attempt
   try {
-    const result = await marker.tidewireSend(() => send?.(call._input, context))
+    const result = await send?.(call._input, context)
     attempt = isResponse(result) ? await readEndpoint(result) : { done: { result } }
   } catch (error) {
     attempt = inner._rejections.has(error) ? { no: error as TidewireError } : classifyThrown(call, error)

@@ -42,7 +42,6 @@ export function underway(
   settled = accepted,
   cancel = async () => false,
   progress?: () => Progress | undefined,
-  onObserved?: () => void,
 ): Writing {
   let observed = false
   settled.catch(() => {})
@@ -50,12 +49,10 @@ export function underway(
   return {
     get accepted() {
       observed = true
-      onObserved?.()
       return accepted
     },
     get settled() {
       observed = true
-      onObserved?.()
       return settled
     },
     get attempts() {

@@ -1,6 +1,5 @@
 import { useState, useSyncExternalStore } from 'react'
 import type { Off } from '../bind.js'
-import { useOptions } from '../react-provider.js'
 import { documentHook } from './hook.js'
 import type { DocumentOptions, DocumentState } from './types.js'
 
@@ -9,6 +8,6 @@ export type { DocumentOptions, DocumentState, DocumentStatus } from './types.js'
 /** A collaborative document, and whether its edits are saved, while mounted. */
 export function useDocument(name: string | Off, options?: DocumentOptions): DocumentState {
   const [hook] = useState(documentHook)
-  const view = hook(name, useOptions(options))
+  const view = hook(name, options)
   return useSyncExternalStore(view.subscribe, view.getSnapshot, view._first)
 }
