@@ -53,6 +53,9 @@ const WebhookChanged = webhooks.Changed
 // Columns. Otherwise different names lead to one document: the node logs an error and reports a
 // finding, and a user must pass the guards of all patterns over the table.
 func (n *Node) Document(pattern string, opts DocumentOptions) error {
+	if err := n.requireRowRules(pattern, opts.Guard, opts.Row); err != nil {
+		return err
+	}
 	return n.documents.Declare(pattern, documents.Options(opts))
 }
 

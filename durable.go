@@ -31,6 +31,9 @@ type DurableStreamOptions struct {
 // DurableStream declares the streams whose names match a pattern, as [Node.Channel] does channels.
 // They are served under /v1/durable-streams/ by the Durable Streams protocol.
 func (n *Node) DurableStream(pattern string, opts DurableStreamOptions) error {
+	if err := n.requireRowRules(pattern, opts.Guard, opts.Row); err != nil {
+		return err
+	}
 	return n.durable.Declare(pattern, durable.Options(opts))
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/tidewire/tidewire/internal/activity"
 	"github.com/tidewire/tidewire/internal/barrier"
 	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/db/reach"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/node/accept"
 	"github.com/tidewire/tidewire/internal/node/admin"
@@ -94,6 +95,7 @@ type Node struct {
 	orders   controlLog       // zero if the node is alone
 	ordered  sync.WaitGroup   // what other nodes have ordered and takes time
 	accepts  *budget.Accepts
+	awaited  awaitedEntities
 
 	committed *committed.Service
 	documents *documents.Service
@@ -395,6 +397,9 @@ func (n *Node) drain() {
 // stands for a segment, or for the rest of one ("process:{id}"), and a last ** for one or more
 // segments. The first declaration that matches a channel counts.
 func (n *Node) Channel(pattern string, opts ChannelOptions) error {
+	if err := n.requireRowRules(pattern, opts.Guard, opts.Row); err != nil {
+		return err
+	}
 	return n.channels.Declare(pattern, opts)
 }
 
@@ -427,6 +432,9 @@ func (n *Node) Entity(e Entity) error {
 	if n.queries == nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "entity %q: there is no database", e.Name)
 	}
+	if err := n.requireRulesOf(e); err != nil {
+		return err
+	}
 	if err := n.queries.Entity(e); err != nil {
 		return err
 	}
@@ -434,12 +442,20 @@ func (n *Node) Entity(e Entity) error {
 	return nil
 }
 
-// Query declares a live query over Options.Database.
+// Query declares a live query over Options.Database. Unless its guard is [Public], each table that
+// it shows must have a rule.
 func (n *Node) Query(q Query) error {
 	if n.queries == nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "query %q: there is no database", q.Name)
 	}
 	noteGuard(&q)
+	audience := audienceOf(q.Guard)
+	q.NeedsRules = audience.NeedsRules()
+	def := q.Definition
+	def.Entity = q.Entity
+	if err := n.requireRules(func(s reach.Scope) error { return s.Query(def, q.Policy != nil, audience) }); err != nil {
+		return err
+	}
 	if err := n.queries.Declare(q); err != nil {
 		return err
 	}
@@ -447,8 +463,15 @@ func (n *Node) Query(q Query) error {
 	return nil
 }
 
-// Mutation declares a write that clients may ask for.
-func (n *Node) Mutation(m Mutation) error { return n.writes.Declare(m) }
+// Mutation declares a write that clients may ask for. To update or delete rows of an entity, it
+// needs a write rule there, unless every branch of the entity's Visible tests the user.
+func (n *Node) Mutation(m Mutation) error {
+	checked := reach.Mutation{Name: m.Name, Audience: audienceOf(m.Guard), Require: m.Require, Write: m.Write}
+	if err := n.requireRules(func(s reach.Scope) error { return s.Mutation(checked) }); err != nil {
+		return err
+	}
+	return n.writes.Declare(m)
+}
 
 // Queries lists the declared live queries: how each is kept up to date, and why.
 func (n *Node) Queries() []live.QueryInfo {
@@ -460,6 +483,9 @@ func (n *Node) Queries() []live.QueryInfo {
 
 // Object declares the objects whose ids match a pattern, as [Node.Channel] does channels.
 func (n *Node) Object(pattern string, opts ObjectOptions) error {
+	if err := n.requireRowRules(pattern, opts.Guard, opts.Row); err != nil {
+		return err
+	}
 	return n.objects.Declare(pattern, opts)
 }
 

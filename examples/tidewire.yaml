@@ -152,6 +152,7 @@ entities: []
 #    every: 1m # the longest delay of a rule with $now whose times are unknown
 #    unfiltered: false     # true says that it is meant to get past them
 #    imported_policies: "" # the fingerprint of policies that tidewire init has copied
+#    accept: [] # refusals that are intended here, such as RULE_WITHOUT_JOIN; other declarations have it too
 # Named conditions, called like functions: member(board_id).
 rules: []
 #  - {name: member, args: [board], where: $board IN (SELECT board_id FROM members WHERE user_id = $actor.id)}

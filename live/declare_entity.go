@@ -21,8 +21,9 @@ type Entity struct {
 	Name string
 	// From names the table, as in [query.Definition]. No query may name this table itself.
 	From string
-	// Visible decides which rows a subscriber may see, as in [query.Definition]. Empty means all. A
-	// condition of the query itself holds as well.
+	// Visible decides which rows a subscriber may see, as in [query.Definition]. A
+	// condition of the query itself holds as well. Empty means all, which a node allows only under
+	// a public guard, a Policy or RowSecurity. "TRUE" opens the table on purpose.
 	Visible string
 	// Policy decides as well as Visible. Nil allows all rows.
 	Policy Policy
@@ -41,7 +42,8 @@ type Entity struct {
 	// means none.
 	Writable []string
 	// Write decides which rows a declared write may change, beside Visible and Policy. All of them
-	// hold for the row as it was and as it becomes. Empty means all.
+	// hold for the row as it was and as it becomes. Empty means all, which a node allows for
+	// updates and deletes only if every branch of Visible tests the user.
 	Write string
 	// Insert, Update and Delete replace Write for one operation. Insert also replaces Visible, so
 	// that an actor can create a row before being allowed to see it. Subqueries in all of these see
@@ -72,10 +74,24 @@ type Entity struct {
 	// fingerprint differs, the present policies apply as with RowSecurity.
 	ImportedPolicies string
 	// Unfiltered says that the entity and its rules are meant to read and write tables past their
-	// PostgreSQL policies. It then gets no [RowSecurityWarning], and keeps its rows in a query that
-	// also reads an entity with RowSecurity.
+	// PostgreSQL policies. An engine otherwise refuses to run. The entity also keeps its rows in a
+	// query that reads an entity with RowSecurity.
 	Unfiltered bool
 }
+
+// expectation says what the entity needs of a table on which row-level security is not enabled.
+func (en Entity) expectation() rlsplan.Expectation {
+	switch {
+	case !en.RowSecurity || en.Unfiltered:
+		return rlsplan.AnyTable
+	case en.hasRule():
+		return rlsplan.NoIdlePolicies
+	}
+	return rlsplan.Enabled
+}
+
+// hasRule reports whether the entity itself says which rows it shows.
+func (en Entity) hasRule() bool { return strings.TrimSpace(en.Visible) != "" || en.Policy != nil }
 
 // entities are guarded by the engine's mu.
 type entities struct {
@@ -125,6 +141,7 @@ func (d *declarations) declareEntity(en Entity) error {
 	}
 	if secured {
 		planned := rlsplan.Entity{Name: en.Name, Table: row.ParseName(row.PostgreSQL, en.From), Evaluate: en.EvaluatePolicies}
+		planned.Expects = en.expectation()
 		if !en.RowSecurity {
 			planned.Imported = en.ImportedPolicies
 		}
@@ -136,7 +153,7 @@ func (d *declarations) declareEntity(en Entity) error {
 		d.entities.intervals = with(d.entities.intervals, en.Name, en.Every)
 	}
 	d.names.Entities = with(d.names.Entities, en.Name, query.Visibility{
-		From: en.From, Visible: en.Visible, Policy: en.Policy != nil, Columns: en.Columns,
+		From: en.From, Visible: en.Visible, Policy: en.Policy != nil, RowSecurity: en.RowSecurity, Columns: en.Columns,
 		Write: en.Write, Update: en.Update, UpdateCheck: en.UpdateCheck,
 	})
 	return nil

@@ -3,13 +3,16 @@ package live
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/backoff"
 	"github.com/tidewire/tidewire/internal/db/rlsplan"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/survey"
@@ -21,7 +24,8 @@ import (
 )
 
 // RowSecurityWarning is a finding that belongs to no [RowSecurityPlan]. Most say that a declaration
-// reads or writes a table past its policies.
+// reads or writes a table past its policies. Those keep an engine from starting, but do not stop
+// one that runs.
 type RowSecurityWarning struct {
 	// Kind is entity, query or mutation, and Name the name of that declaration.
 	Kind, Name string
@@ -59,18 +63,44 @@ func (w *warnings) rouse() {
 // warningsRetry is how long a check waits after the database has not answered.
 const warningsRetry = 30 * time.Second
 
-// runWarnings checks the declarations whenever they or the policies may have changed.
-func (d *declarations) runWarnings(ctx context.Context) {
-	for {
-		var retry <-chan time.Time
-		if err := d.check(ctx); err != nil { // the outage is reported elsewhere
-			retry = time.After(warningsRetry)
+// refuseBypasses returns an error if a declaration gets past policies. It waits for the database,
+// and returns nil when ctx ends.
+func (d *declarations) refuseBypasses(ctx context.Context, failures *slog.Logger) error {
+	delay := backoff.Backoff{Max: 5 * time.Second}
+	for attempt := 1; ; attempt++ {
+		err := d.check(ctx)
+		if err == nil {
+			break
 		}
+		if ctx.Err() == nil {
+			failures.Warn("reading the database's policies failed; retrying", "error", err)
+		}
+		if !backoff.Sleep(ctx, delay.Delay(attempt)) {
+			return nil
+		}
+	}
+	var refused []error
+	for _, w := range d.rowSecurityWarnings() {
+		if w.Code == rlsplan.CodeBypassed {
+			refused = append(refused, fmt.Errorf("%w: %s %q: %s: %s", ErrRefused, w.Kind, w.Name, w.Message, w.Fix))
+		}
+	}
+	return errors.Join(refused...)
+}
+
+// runWarnings checks the declarations again whenever they or the policies may have changed.
+func (d *declarations) runWarnings(ctx context.Context) {
+	var retry <-chan time.Time
+	for {
 		select {
 		case <-retry:
 		case <-d.warnings.wake:
 		case <-ctx.Done():
 			return
+		}
+		retry = nil
+		if err := d.check(ctx); err != nil { // the outage is reported elsewhere
+			retry = time.After(warningsRetry)
 		}
 	}
 }
@@ -196,6 +226,11 @@ func (c *declarationCheck) checkEntity(entity Entity) {
 		c.reportBypass("entity", entity.Name, own, "it reads and writes",
 			"set row_security: true on the entity, or unfiltered: true if its own rules are enough")
 	}
+	if t := c.db.Find(own); t != nil {
+		if problem, fix := entity.expectation().Unmet(t); problem != "" {
+			c.found = append(c.found, RowSecurityWarning{"entity", entity.Name, RowSecurityFinding{rlsplan.CodeBypassed, problem, fix}})
+		}
+	}
 	table, err := c.db.Describe(own)
 	if err != nil {
 		return
@@ -222,6 +257,7 @@ func (c *declarationCheck) checkQuery(tp *template) {
 		c.reportPlan(name, rlsplan.StatementNeed(name, sqlinfo.RoleStatement{}))
 		if !tp.def.Unfiltered {
 			c.checkOwnerRights("query", name, []string{tp.def.SQL})
+			c.checkStatementRules(tp.def)
 		}
 		return
 	}
@@ -237,6 +273,9 @@ func (c *declarationCheck) checkQuery(tp *template) {
 	f := c.declared.footprintOf(tp, table, catalog)
 	for _, need := range f.needs {
 		c.reportPlan(name, need)
+	}
+	if f.filtered && tp.def.SQL != "" {
+		c.checkStatementRules(tp.def)
 	}
 	c.checkGrants(name, tp.def.Entity, f.accesses)
 	c.checkAnonymousGrants(tp.def, table, catalog, f)
@@ -254,6 +293,27 @@ func (c *declarationCheck) checkQuery(tp *template) {
 			c.reportBypass("query", name, read.Table, "it reads",
 				"declare an entity with row_security over that table, or set unfiltered: true on the query if every subscriber may read that")
 		}
+	}
+}
+
+// checkStatementRules reports the tables of a sql query under row-level security that have neither
+// that nor an entity with a rule.
+func (c *declarationCheck) checkStatementRules(def query.Definition) {
+	if !def.NeedsRules {
+		return
+	}
+	for _, t := range rlsplan.TablesOf(c.db, []string{def.SQL}) {
+		isCovered := func(e Entity) bool {
+			return row.ParseName(row.PostgreSQL, e.From) == t.Name && (e.hasRule() || e.RowSecurity)
+		}
+		if t.View != "" || t.RowSecurity || slices.ContainsFunc(c.entities, isCovered) {
+			continue
+		}
+		c.found = append(c.found, RowSecurityWarning{"query", def.Name, RowSecurityFinding{
+			Code:    rlsplan.CodeBypassed,
+			Message: fmt.Sprintf("its sql reads %s, which has neither row-level security nor a rule, so it could show its users any row of that table", t.Name),
+			Fix:     fmt.Sprintf(`run ALTER TABLE %s ENABLE ROW LEVEL SECURITY, or give the table an entity with a visible condition or visible: "TRUE"`, t.SQL()),
+		}})
 	}
 }
 

@@ -271,6 +271,9 @@ func listenAll(hosts []string, port int) (listeners []net.Listener, err error) {
 func (d *dev) replace(ctx context.Context, cfg config.Config) error {
 	cfg.TLS = config.TLS{}
 	cfg.Timing.DrainWindow = 0
+	if _, err := checks.VerdictOnFile(ctx, cfg); err != nil {
+		return err
+	}
 	before := d.now.Load()
 	if cfg.Database != "" {
 		if _, err := d.database(ctx, cfg); err != nil {
@@ -287,11 +290,12 @@ func (d *dev) replace(ctx context.Context, cfg config.Config) error {
 	if err != nil {
 		return err
 	}
-	if conflicts := server.ReadDocumentNames(ctx, db, cfg).Errors(); len(conflicts) > 0 {
-		closeDB()
-		return errors.Join(conflicts...)
-	}
 	s, err := server.New(ctx, cfg, d.Development, d.kept, db, d.Log)
+	if err == nil {
+		staged := s.Staged()
+		staged.Config = declared // The previews are for the start page alone.
+		err = checks.VerdictOnDatabase(ctx, staged)
+	}
 	if err != nil {
 		closeDB()
 		return err

@@ -91,10 +91,11 @@ func addPreview(cfg *config.Config, e *scaffold.Entity, columns []string, prefix
 		list := e.Queries[0]
 		cfg.Queries = append(cfg.Queries, config.Query{
 			Name: prefix + list.Name, From: e.From, Columns: columns, Order: list.Order, Limit: max(list.Limit, list.Page.Size), Guard: guard,
+			Visible: "TRUE", Unfiltered: true,
 		})
 		return
 	}
-	cfg.Entities = append(cfg.Entities, config.Entity{Name: prefix + e.Name, From: e.From, Columns: columns})
+	cfg.Entities = append(cfg.Entities, config.Entity{Name: prefix + e.Name, From: e.From, Visible: "TRUE", Unfiltered: true, Columns: columns})
 	for _, d := range e.Queries {
 		q := config.Query{Name: prefix + d.Name, Entity: prefix + e.Name, Where: d.Where, Order: d.Order, Limit: d.Limit, Guard: guard}
 		q.Page.Size = d.Page.Size

@@ -7,6 +7,7 @@ import (
 
 	"github.com/knadh/koanf/parsers/yaml"
 
+	"github.com/tidewire/tidewire/cmd/tidewire/internal/checks"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 )
@@ -68,8 +69,8 @@ func (c *serveCmd) reload(ctx context.Context, p *program, s *server.Server, fil
 	if err != nil {
 		return err
 	}
-	if err = server.Check(ctx, next); err == nil {
-		err = s.Reload(ctx, next)
+	if _, err = checks.VerdictOnFile(ctx, next); err == nil {
+		err = s.Reload(ctx, next, checks.VerdictOnDatabase)
 	}
 	if err != nil {
 		return config.Locate(err, data, p.getenv, nil, again.imports...)

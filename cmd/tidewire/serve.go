@@ -49,6 +49,9 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	if err != nil {
 		return err
 	}
+	if _, err := checks.VerdictOnFile(ctx, cfg); err != nil {
+		return c.locate(p, err)
+	}
 	loaded, level := cfg, &slog.LevelVar{}
 	logger := server.NewLogger(cfg.Log, level, p.stderr)
 	cfg.ShareFiles(raiseFileLimit(logger, cfg.Limits.Connections+cfg.HTTPConnections))
@@ -79,6 +82,9 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	}
 	defer closeDB()
 	s, err := server.New(ctx, cfg, nil, kept, db, logger)
+	if err == nil {
+		err = checks.VerdictOnDatabase(ctx, s.Staged())
+	}
 	if err != nil {
 		return c.locate(p, err)
 	}
@@ -119,7 +125,7 @@ func (c *serveCmd) print(ctx context.Context, p *program) error {
 	if err != nil {
 		return err
 	}
-	if err := server.Check(ctx, cfg); err != nil {
+	if _, err := checks.VerdictOnFile(ctx, cfg); err != nil {
 		return c.locate(p, err)
 	}
 	out, err := cfg.Print()

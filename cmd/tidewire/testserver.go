@@ -219,6 +219,9 @@ type testFacts struct {
 }
 
 func (t *testServer) start(ctx context.Context) (*testFacts, error) {
+	if _, err := checks.VerdictOnFile(ctx, t.cfg); err != nil {
+		return nil, t.source.locate(t.p, err)
+	}
 	logger := server.NewLogger(config.Log{Level: "warn"}, &slog.LevelVar{}, t.p.stderr)
 	kept, err := server.OpenStreams(t.cfg, logger)
 	if err != nil {
@@ -230,6 +233,9 @@ func (t *testServer) start(ctx context.Context) (*testFacts, error) {
 	}
 	secret := rand.Text()
 	s, err := server.NewForTests(ctx, t.cfg, secret, kept, db, logger)
+	if err == nil {
+		err = checks.VerdictOnDatabase(ctx, s.Staged())
+	}
 	if err != nil {
 		return nil, t.source.locate(t.p, err)
 	}

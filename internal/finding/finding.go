@@ -36,6 +36,9 @@ type Finding struct {
 	Fix        string `json:"fix"`
 	Actor      string `json:"actor,omitempty"`
 	Connection string `json:"connection,omitempty"`
+
+	// Kind says what kind of declaration Subject names, such as entity. It may be empty.
+	Kind string `json:"-"`
 }
 
 // Warn returns a finding with the severity [Warning].
@@ -58,6 +61,12 @@ func Attempt(subject string, check func()) (unchecked []Finding) {
 	}()
 	check()
 	return nil
+}
+
+// About returns the finding for a kind of declaration, such as entity.
+func (f Finding) About(kind string) Finding {
+	f.Kind = kind
+	return f
 }
 
 // As returns the finding with another severity.

@@ -37,6 +37,8 @@ type Visibility struct {
 	Write, Update, UpdateCheck string
 	// Policy means that the entity also has a policy, which SQL cannot apply.
 	Policy bool
+	// RowSecurity means that PostgreSQL's policies decide about its rows as well.
+	RowSecurity bool
 	// Columns are those that it shows. Nil means all but those in Hide and the secret ones.
 	Columns, Hide []string
 	// Implicit is as in [Definition].

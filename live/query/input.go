@@ -417,7 +417,7 @@ func (c *compiler) param(o syntax.Operand, t row.Type, list bool) arg {
 		return c.parentParam(o, t)
 	}
 	if c.part != "where" && !strings.HasPrefix(name, actorPrefix) {
-		c.fail(o.Pos, "an access rule cannot read the input $%s, because clients choose their inputs: use $actor.id or $actor.CLAIM, or move the test to where", name)
+		c.fail(o.Pos, inputInAccessRule, name)
 	}
 	params := c.q.params
 	i := slices.IndexFunc(params, func(p param) bool { return p.name == name })
@@ -425,7 +425,7 @@ func (c *compiler) param(o syntax.Operand, t row.Type, list bool) arg {
 		actor := strings.HasPrefix(name, actorPrefix)
 		ofFilter := c.q.Definition.window.filter != "" && strings.HasPrefix(name, filterPrefix)
 		if !actor && !ofFilter && (strings.ContainsRune(name, '.') || len(name) > 64) {
-			c.fail(o.Pos, "a parameter is called $name or $actor.name")
+			c.fail(o.Pos, misnamedParam)
 		}
 		if len(params) == MaxParams*c.scale() {
 			c.fail(o.Pos, "more than %d parameters", MaxParams*c.scale())

@@ -41,6 +41,9 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.requireRules(reads); err != nil {
+		return nil, err
+	}
 	views, err := s.inlineViews(reads)
 	if err != nil {
 		return s.unshadowable(err)
@@ -85,6 +88,31 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 		s.requireRole(rest.Columns)
 	}
 	return rest.Columns, nil
+}
+
+// requireRules returns an error if a query's own statement would show a table that has no rule.
+// Under row-level security, the engine asks PostgreSQL's catalog instead.
+func (s *statement) requireRules(reads []*tableRead) error {
+	def := &s.q.Definition
+	if !def.NeedsRules || def.Unfiltered || def.RowSecurity || def.SQL == "" || len(s.expanding) > 0 {
+		return nil
+	}
+	var open *row.Table
+	for _, r := range reads {
+		name, _ := s.entityOf(r.table) // chooseShadow has returned its error.
+		entity := s.catalog.Entities[name]
+		if entity.RowSecurity {
+			return nil
+		}
+		if open == nil && strings.TrimSpace(entity.Visible) == "" {
+			open = r.table
+		}
+	}
+	if open == nil {
+		return nil
+	}
+	return fmt.Errorf("sql reads %s, which has no rule, so it could show its users any row of that table: give the table an entity "+
+		`with a visible condition or visible: "TRUE", or set unfiltered: true if the statement checks enough`, open.Name)
 }
 
 func (s *statement) bypassError(r *tableRead) error {

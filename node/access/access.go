@@ -65,6 +65,9 @@ type Guard func(ctx context.Context, a Access) error
 // Public is a guard that allows everything to everyone.
 func Public(context.Context, Access) error { return nil }
 
+// Closed is the guard "false" of a configuration, which denies everything.
+func Closed(context.Context, Access) error { return &Decision{Err: ErrDenied, Rule: "false"} }
+
 // Authenticated is a guard that allows everything to every actor that is not anonymous.
 func Authenticated(_ context.Context, a Access) error {
 	if a.Actor.ID == "" {

@@ -8,6 +8,7 @@
 package rlsplan
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -29,6 +30,33 @@ type Entity struct {
 	Imported string
 	// Evaluate means that its policies are never translated.
 	Evaluate bool
+	Expects  Expectation
+}
+
+// Expectation says when an entity may be served although its table has no row-level security.
+type Expectation uint8
+
+const (
+	// AnyTable always allows it, so that grants alone decide.
+	AnyTable Expectation = iota
+	// NoIdlePolicies allows it unless the table has policies, which would silently not apply.
+	NoIdlePolicies
+	// Enabled never allows it, because the entity has no other rule.
+	Enabled
+)
+
+// Unmet returns a problem and its fix if a table is not as an entity expects. Both are empty
+// otherwise.
+func (e Expectation) Unmet(t *survey.Table) (problem, fix string) {
+	if t.RowSecurity || e == AnyTable || e == NoIdlePolicies && len(t.Policies) == 0 {
+		return "", ""
+	}
+	intent := `give the entity a visible condition, or visible: "TRUE" if all users may have these rows`
+	if len(t.Policies) > 0 {
+		intent = "set unfiltered: true on the entity if its policies are not meant to apply"
+	}
+	return fmt.Sprintf("%s has no row-level security, so no policy would keep users from the rows of others", t.Name),
+		fmt.Sprintf("run ALTER TABLE %s ENABLE ROW LEVEL SECURITY, or %s", t.SQL(), intent)
 }
 
 // Kind says how an entity is read.
@@ -127,7 +155,6 @@ const (
 	CodeClosed   = "ROW_SECURITY_CLOSED"
 	CodeRole     = "ROW_SECURITY_ROLE"
 	CodeInterval = "ROW_SECURITY_INTERVAL"
-	CodeDisabled = "ROW_SECURITY_DISABLED"
 	CodeImported = "ROW_SECURITY_IMPORTED"
 	CodeOutdated = "ROW_SECURITY_OUTDATED"
 	CodeBypassed = "ROW_SECURITY_BYPASSED"

@@ -137,11 +137,10 @@ func (pl *planner) planPolicies(e Entity, t *survey.Table) (*Plan, error) {
 				"name a role in postgres.row_security that is no superuser, has no BYPASSRLS and does not own the table"), nil
 		}
 	}
-	p := &Plan{}
-	if !t.RowSecurity {
-		p.report(CodeDisabled, fmt.Sprintf("%s has no row-level security, so its grants alone decide", t.Name),
-			"ALTER TABLE "+t.SQL()+" ENABLE ROW LEVEL SECURITY")
+	if problem, fix := e.Expects.Unmet(t); problem != "" {
+		return closed(problem, fix), nil
 	}
+	p := &Plan{}
 	pl.noteAnonymousRole(p, t)
 	pl.reportSearchPath(p, t)
 	tried, err := pl.try(t)

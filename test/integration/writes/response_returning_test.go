@@ -109,7 +109,8 @@ func TestResponsesOmitWhatATriggerStoresInALostRow(t *testing.T) {
 		} {
 			w.exec(annAndBob)
 			got := w.post("ann", w.declare(def), "", `{"input": {"id": 1}}`)
-			// Of a statement, the server does not know which columns PostgreSQL's trigger leaves alone.
+			// Of a statement, the server does not know which columns PostgreSQL's trigger leaves
+			// alone.
 			mayLackTeam := def.SQL != nil && w.kind != onSQLite && strings.Contains(got, `"result":[{`)
 			if strings.Contains(got, `"salary":4242`) || !strings.Contains(got, `"team":2`) && !mayLackTeam {
 				t.Errorf("%v %v %v: got %s, want the team without the trigger's salary", def.Update, def.Increment, def.SQL, got)

@@ -59,7 +59,7 @@ func (s actorSearch) inNode(root any) (found bool) {
 
 // inEveryBranch reports whether each way to meet a condition has a selective test.
 func (s actorSearch) inEveryBranch(e syntax.Expr) bool {
-	joined, isLogical := normalize(e, false).(syntax.Logical)
+	joined, isLogical := syntax.Normalize(e, false).(syntax.Logical)
 	switch {
 	case !isLogical:
 		return s.inNode(e)
@@ -90,12 +90,5 @@ func isSelectiveCEL(expression string) bool {
 	if word := strings.TrimSpace(expression); word == "" || word == config.ByApp || word == "false" {
 		return word != ""
 	}
-	tokens := condition(celrules.Outline(expression))
-	for i, t := range tokens {
-		testsSignIn := t == actorID && tokens.at(i+1) == `""`
-		if t == "actor" || isActor(t) && !testsSignIn {
-			return true
-		}
-	}
-	return false
+	return celrules.ReadsActor(expression)
 }

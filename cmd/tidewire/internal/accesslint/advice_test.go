@@ -23,7 +23,7 @@ func advise(q config.Query, m config.Mutation) (problems string) {
 		},
 		Queries: []config.Query{q}, Mutations: []config.Mutation{m},
 	}
-	for _, a := range append(accesslint.Advise(cfg), accesslint.AmbiguousIncludes(cfg)...) {
+	for _, a := range accesslint.Advise(cfg) {
 		problems += a.Message
 		if a.Code == accesslint.CodeLeak {
 			problems += "!"
@@ -80,21 +80,5 @@ func TestInputsThatProbeHiddenData(t *testing.T) {
 	}
 	for column, want := range map[string]string{"bonus": "staff.salary with $bonus", "team": ""} {
 		wantSuffix(t, column, advise(config.Query{}, config.Mutation{Entity: "person", Update: map[string]any{column: "$v"}}), want)
-	}
-}
-
-func TestShortByThatBothEntitiesHave(t *testing.T) {
-	for name, c := range map[string]struct {
-		include config.Include
-		want    string
-	}{
-		"both":       {config.Include{One: "team", By: "team"}, "two ways"},
-		"nested":     {config.Include{Many: "team", Include: map[string]config.Include{"lead": {One: "person", By: "team"}}}, "two ways"},
-		"parent":     {config.Include{One: "tag", By: "team"}, ""},
-		"long form":  {config.Include{One: "team", By: map[string]any{"team": "team"}}, ""},
-		"many":       {config.Include{Many: "team", By: "team"}, ""},
-		"same table": {config.Include{One: "person", By: "team"}, ""},
-	} {
-		wantSuffix(t, name, advise(config.Query{Entity: "person", Include: map[string]config.Include{"x": c.include}}, config.Mutation{}), c.want)
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 // These codes mean that a client can widen its access, or read hidden data.
 const (
-	CodeOpen         = "TABLE_WITHOUT_RULE"
 	CodeWrongTable   = "RULE_WRONG_TABLE"
 	CodeUnjoined     = "RULE_WITHOUT_JOIN"
 	CodeUnfiltered   = "SUBQUERY_UNFILTERED"
@@ -22,8 +21,9 @@ const (
 	CodeDenyList     = "DENY_LIST_FILTERED"
 )
 
-// These codes mean that a write does not do what it is meant to.
+// These codes mean that a declaration does not do what it is meant to.
 const (
+	CodeSuspect   = "CONDITION_SUSPECT"
 	CodeForbidden = "WRITE_ALWAYS_FORBIDDEN"
 	CodeUnbounded = "WHERE_UNBOUNDED"
 )
@@ -31,10 +31,7 @@ const (
 // These codes are risks that may be intended.
 const (
 	CodeIgnoresActor  = "RULE_IGNORES_ACTOR"
-	CodeSuspect       = "CONDITION_SUSPECT"
 	CodeProbe         = "HIDDEN_DATA_PROBE"
-	CodeInclude       = "INCLUDE_AMBIGUOUS"
-	CodeRace          = "RULE_WITHOUT_STRICT"
 	CodeUniqueInput   = "UNIQUE_INPUT_NOT_HIDDEN"
 	CodeTextDenyList  = "DENY_LIST_OVER_TEXT"
 	CodeAssumedSecret = "INPUT_ASSUMED_SECRET"
@@ -48,5 +45,5 @@ type declaration struct{ kind, name string }
 func mutationNamed(name string) declaration { return declaration{"mutation", name} }
 
 func (d declaration) warn(code, problem, fix string) finding.Finding {
-	return finding.Warn(code, d.name, fmt.Sprintf("%s %q: %s", d.kind, d.name, problem), fix)
+	return finding.Warn(code, d.name, fmt.Sprintf("%s %q: %s", d.kind, d.name, problem), fix).About(d.kind)
 }

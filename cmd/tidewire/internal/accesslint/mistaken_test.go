@@ -53,32 +53,3 @@ func TestWriteThatItsOwnRuleAlwaysForbids(t *testing.T) {
 		}
 	}
 }
-
-func TestRuleThatReadsItsOwnTableNeedsStrict(t *testing.T) {
-	role := map[string]any{"role": "$role"}
-	for _, c := range []struct {
-		rule  string
-		write config.Mutation
-		races bool
-	}{
-		{"owns(org)", config.Mutation{Delete: true}, true},
-		{"owns(org)", config.Mutation{Update: role}, true},
-		{"owns(org)", config.Mutation{Update: map[string]any{"nick": "$nick"}}, false},
-		{"owns(org)", config.Mutation{Insert: role}, false},
-		{"NOT owns(org)", config.Mutation{Insert: role}, true},
-		{"(SELECT count(*) FROM members m WHERE m.org = members.org) < 3", config.Mutation{Insert: role}, true},
-		{"org IN (SELECT id FROM orgs)", config.Mutation{Delete: true}, false},
-	} {
-		c.write.Entity = "member"
-		for _, strict := range []bool{false, true} {
-			found := accesslint.Racing(config.Config{
-				Rules:     []config.Rule{{Name: "owns", Args: []string{"o"}, Where: "$o IN (SELECT org FROM members WHERE role = 'owner')"}},
-				Entities:  []config.Entity{{Name: "member", From: "members", Write: c.rule, Strict: strict}},
-				Mutations: []config.Mutation{c.write},
-			})
-			if (len(found) == 1) != (c.races && !strict) {
-				t.Errorf("%+v with strict %t: %v", c, strict, found)
-			}
-		}
-	}
-}

@@ -38,58 +38,24 @@ func codesOf(found []finding.Finding) string {
 	return strings.Join(codes, " ")
 }
 
-func TestTablesThatAllUsersReach(t *testing.T) {
-	const open, hint = accesslint.CodeOpen, accesslint.CodeIgnoresActor
-	query := func(keys string) string { return "queries: [{name: q, " + keys + "}]\n" }
-	mutation := func(keys string) string { return "mutations: [{name: m, " + keys + "}]\n" }
-	list, remove := query("AUTH, entity: comment, where: card_id = $card"), mutation("AUTH, entity: comment, delete: true")
-	public := query("guard: public, entity: comment")
-	for _, c := range []struct{ keys, declarations, want string }{
-		{"", "", ""},
-		{"", list + remove, open},
-		{`visible: "TRUE"`, list + remove, ""},
-		{`visible: "FALSE"`, list + remove, ""},
-		{"visible: card_id IN VISIBLE card", list + remove, ""},
-		{"visible: card_id IN SET myCards", list, ""},
-		{"visible: topic_id IN WRITABLE topic", list, ""},
-		{"visible: mine(author)", list, ""},
-		{"policy: row.author == actor.id", list, ""},
-		{"policy: row.shown", list, hint},
-		{"visible: deleted_at IS NULL", list + remove, hint},
-		{"visible: $actor.id IS NOT NULL", list, hint},
-		{"visible: topic_id IN VISIBLE topic", list, hint},
-		{"visible: loop(author)", list, hint},
-		{"write: mine(author)", list, open},
-		{"write: mine(author)", remove, ""},
-		{"update: mine(author)", remove, open},
-		{"", public, ""},
-		{"", public + remove, open},
-		{"", public + mutation("guard: public, entity: comment, delete: true"), ""},
-		{"", query("AUTH, entity: comment, where: author = $actor.id"), ""},
-		{"", query(`guard: 'actor.claims.admin == true', entity: comment`), ""},
-		{"", query(`guard: 'actor.id != "" && input.card > 0', entity: comment`), open},
-		{"", query(`guard: "false", entity: comment`), ""},
-		{"", query("AUTH, from: notes"), open},
-		{"", query(`AUTH, from: notes, visible: "TRUE"`), ""},
-		{"", query("AUTH, entity: card, include: {c: {many: comment, by: card_id}}"), ""},
-		{"", query("AUTH, entity: topic, include: {c: {many: comment, by: topic_id}}"), open},
-		{"", query("AUTH, entity: topic, include: {c: {many: comment, through: 'VISIBLE card (a, b)'}}"), ""},
-		{"", query("AUTH, sql: SELECT id FROM comments"), open},
-		{"", query("AUTH, sql: SELECT c.id FROM comments c JOIN cards ON cards.id = card_id"), ""},
-		{"", query("AUTH, sql: SELECT id FROM perhaps_a_view"), ""},
-		{"", mutation("AUTH, entity: comment, delete: true, require: $card IN VISIBLE card"), ""},
-		{"", mutation("AUTH, entity: comment, delete: true, where: author = $actor.id"), ""},
-		{"", mutation("AUTH, entity: comment, insert: {author: $author}"), open},
-		{"", mutation("AUTH, entity: comment, insert: {author: $actor.id}"), ""},
-		{"", mutation("AUTH, entity: comment, update: {author: $actor.id}"), open},
-		{"", mutation("AUTH, entity: comment, upsert: {id: $id, author: $actor.id}"), open},
-		{"", mutation("AUTH, steps: [{entity: comment, key: {id: $id}, delete: true}]"), open},
-		{"", mutation("AUTH, steps: [{entity: comment, key: {id: $actor.id}, delete: true}]"), ""},
-		{"", mutation("AUTH, sql: [DELETE FROM comments WHERE id = $id]"), open},
-		{"", mutation("AUTH, sql: [DELETE FROM comments WHERE author = $actor.id]"), ""},
+func TestRuleThatIsTheSameForAllUsers(t *testing.T) {
+	for keys, want := range map[string]bool{
+		`visible: "TRUE"`:                     false,
+		`visible: "FALSE"`:                    false,
+		"visible: card_id IN VISIBLE card":    false,
+		"visible: card_id IN SET myCards":     false,
+		"visible: topic_id IN WRITABLE topic": false,
+		"visible: mine(author)":               false,
+		"policy: row.author == actor.id":      false,
+		"policy: row.shown":                   true,
+		"visible: deleted_at IS NULL":         true,
+		"visible: $actor.id IS NOT NULL":      true,
+		"visible: topic_id IN VISIBLE topic":  true,
+		"visible: loop(author)":               true,
 	} {
-		if got := codesOf(accesslint.Open(commentsWith(t, c.keys, c.declarations))); got != c.want {
-			t.Errorf("%s with %s: got %q, want %q", c.keys, c.declarations, got, c.want)
+		cfg := commentsWith(t, keys, "queries: [{name: q, AUTH, entity: comment}]")
+		if got := accesslint.IgnoresActor(cfg); (got != nil) != want {
+			t.Errorf("%s: got %v, want a hint: %t", keys, got, want)
 		}
 	}
 }

@@ -126,7 +126,7 @@ func (p *prober) query(q config.Query) {
 
 func (p *prober) includes(all map[string]config.Include) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		related := entityNamed(p.cfg, includedEntity(all[name]))
+		related := entityNamed(p.cfg, all[name].Entity())
 		p.condition(p.inline(conditionOf(all[name].Where)), [][]source{{sourceOf(related)}}, false)
 		p.includes(all[name].Include)
 	}

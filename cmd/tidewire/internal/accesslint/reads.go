@@ -43,7 +43,7 @@ func (f *readFinder) rule(sql string, negated bool) {
 }
 
 func (f *readFinder) condition(e syntax.Expr, negated bool) {
-	switch e := normalize(e, false).(type) {
+	switch e := syntax.Normalize(e, false).(type) {
 	case syntax.Logical:
 		for _, arg := range e.Args {
 			f.condition(arg, negated)
@@ -171,4 +171,9 @@ func (c condition) readOf(name, alias string) read {
 		r.parent = r.parent || unquote(t) == "id" && c.at(j+2) != actorID && c.at(first-2) != actorID
 	}
 	return r
+}
+
+// calledRule returns the index of the rule that a test calls, or -1.
+func calledRule(rules []config.Rule, t syntax.Test) int {
+	return slices.IndexFunc(rules, func(r config.Rule) bool { return t.Op == "" && t.Left.Calls(strings.ToLower(r.Name)) })
 }

@@ -12,80 +12,9 @@ import (
 // never looks at a rule as written, but at one spelling of its syntax tree. For example,
 // NOT (a OR (SELECT count(*) FROM t) > 0) is spelled (not a and not exists (select from t)).
 
-// normalize returns a condition, or its negation, with NOT moved into the tests and each test in
-// its simplest form. It does not enter subqueries, and does not tell unknown from false.
-func normalize(e syntax.Expr, negate bool) syntax.Expr {
-	switch e := e.(type) {
-	case syntax.Logical:
-		if e.Truth {
-			return normalize(e.Args[1], negate)
-		}
-		if e.Op == "not" {
-			return normalize(e.Args[0], !negate)
-		}
-		joined := syntax.Logical{Op: e.Op}
-		if negate {
-			joined.Op = map[string]string{"and": "or", "or": "and"}[e.Op]
-		}
-		for _, arg := range e.Args {
-			joined.Args = append(joined.Args, normalize(arg, negate))
-		}
-		return joined
-	case syntax.Test:
-		e.Not = e.Not != negate
-		return normalizeTest(e)
-	}
-	return nil
-}
-
-func normalizeTest(t syntax.Test) syntax.Expr {
-	switch {
-	case t.Op == "between":
-		low := syntax.Test{Left: t.Left, Op: ">=", Args: t.Args[:1]}
-		high := syntax.Test{Left: t.Left, Op: "<=", Args: t.Args[1:]}
-		return normalize(syntax.Logical{Op: "and", Args: []syntax.Expr{low, high}}, t.Not)
-	case t.Op == "" && t.Not && t.Left.Kind == syntax.IsTrue:
-		return syntax.Test{Left: syntax.Operand{Kind: syntax.IsFalse, Text: "false"}}
-	case t.Op == "" && t.Not && t.Left.Kind == syntax.IsFalse:
-		return syntax.Test{Left: syntax.Operand{Kind: syntax.IsTrue, Text: "true"}}
-	case t.Op == "in" && !t.List && len(t.Args) == 1:
-		t.Op = "="
-	}
-	return countAsExists(t)
-}
-
-var (
-	// mirrored has the operator that holds when the sides of a comparison are swapped.
-	mirrored = map[string]string{"=": "=", "<>": "<>", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
-	// meansNoRows has the comparisons of a count that ask only whether there are rows.
-	meansNoRows = map[string]bool{"= 0": true, "<= 0": true, "< 1": true, "<> 0": false, "> 0": false, ">= 1": false}
-)
-
-// countAsExists returns the EXISTS that a comparison of count(*) amounts to, or else the test.
-func countAsExists(t syntax.Test) syntax.Test {
-	if mirrored[t.Op] == "" {
-		return t
-	}
-	count, number := t.Left, t.Args[0]
-	op := t.Op
-	if count.Kind == syntax.IsNumber {
-		count, number = number, count
-		op = mirrored[op]
-	}
-	none, known := meansNoRows[op+" "+number.Text]
-	if !known || number.Kind != syntax.IsNumber || !count.Calls("select") {
-		return t
-	}
-	s := count.Call.Scalar
-	if s.Aggregate != "count" || s.Result != nil {
-		return t
-	}
-	return syntax.Test{Op: "exists", Not: t.Not != none, Selects: []*syntax.Selection{s}}
-}
-
 // spell returns the tokens of a condition in normal form. A negated test begins with not.
 func spell(e syntax.Expr) condition {
-	switch e := normalize(e, false).(type) {
+	switch e := syntax.Normalize(e, false).(type) {
 	case syntax.Logical:
 		return spellList(e.Args, e.Op, spell)
 	case syntax.Test:

@@ -22,7 +22,36 @@ func Unfiltered(cfg config.Config) (found []finding.Finding) {
 				fmt.Sprintf("write IN VISIBLE %s, or FROM VISIBLE %[1]s in the subquery", skipped.Name)))
 		}
 	}
+	for _, c := range cfg.Conditions() {
+		if table := s.wholeTableIn(c); table != "" {
+			found = append(found, declaration{c.Kind, c.Name}.warn(CodeUnfiltered,
+				fmt.Sprintf("its %s does not test the actor, and its subquery reads all rows of %s, so it admits every user", c.Key, table),
+				"give the subquery a condition such as WHERE user_id = $actor.id"))
+		}
+	}
 	return found
+}
+
+// wholeTableIn returns a table that a condition reads in a subquery without WHERE, if that
+// condition has to keep users apart and ignores the actor. Otherwise it returns "".
+func (s actorSearch) wholeTableIn(c config.Condition) string {
+	e := entityNamed(s.cfg, c.Name)
+	// Any other write rule only narrows visible.
+	standsAlone := c.Kind == "entity" && (c.Key == "visible" || c.Key == "insert" || !s.inEntity(e))
+	if standsAlone && (e.RowSecurity || isSelectiveCEL(e.Policy) || c.Key == "visible" && s.skippedBy(e).Name != "") {
+		return ""
+	}
+	if !standsAlone && (c.Kind != "query" || c.Key != "visible") || s.inConditions(c.SQL) {
+		return ""
+	}
+	tree, _ := syntax.ParseCondition(c.SQL) // The compiler reports an error.
+	for _, subquery := range s.openSubqueries(tree, nil) {
+		isFiltered := func(item syntax.FromItem) bool { return item.Visible }
+		if subquery.Where == nil && !slices.ContainsFunc(subquery.From, isFiltered) {
+			return subquery.From[0].Name.Text
+		}
+	}
+	return ""
 }
 
 // skippedBy returns an entity whose rule the visible of another one skips, or the zero value.
@@ -52,7 +81,7 @@ func (s actorSearch) openSubqueries(e syntax.Expr, entered []int) (found []*synt
 	if s.inEveryBranch(e) {
 		return nil
 	}
-	switch e := normalize(e, false).(type) {
+	switch e := syntax.Normalize(e, false).(type) {
 	case syntax.Logical:
 		for _, arg := range e.Args {
 			found = append(found, s.openSubqueries(arg, entered)...)

@@ -24,13 +24,15 @@ func TestSubqueryThatSkipsTheRuleOfAnEntity(t *testing.T) {
 		"post_id IN (SELECT id FROM posts WHERE published)":                    hint,
 		"card_id NOT IN (SELECT id FROM cards WHERE archived)":                 hint,
 		"NOT hasCard(card_id)":                                                 hint,
-		"topic_id IN (SELECT id FROM topics)":                                  hint,
-		"language IN (SELECT code FROM languages)":                             hint,
+		"topic_id IN (SELECT id FROM topics)":                                  hint + " " + skips,
+		"topic_id IN (SELECT id FROM VISIBLE topic)":                           hint,
+		"author = $actor.id AND language IN (SELECT code FROM languages)":      "",
+		"language IN (SELECT code FROM languages WHERE active)":                hint,
 	} {
 		cfg := commentsWith(t, `visible: "`+rule+`"`, "queries: [{name: q, AUTH, entity: comment}]")
 		cfg.Rules = append(cfg.Rules, config.Rule{Name: "hasCard", Args: []string{"c"}, Where: "$c IN (SELECT id FROM cards)"})
 		cfg.Entities = append(cfg.Entities, config.Entity{Name: "post", From: "posts", Visible: "published OR author = $actor.id"})
-		if got := slices.Concat(accesslint.Open(cfg), accesslint.Unfiltered(cfg)); codesOf(got) != want {
+		if got := slices.Concat(accesslint.IgnoresActor(cfg), accesslint.Unfiltered(cfg)); codesOf(got) != want {
 			t.Errorf("%s: got %v, want %q", rule, got, want)
 		}
 	}

@@ -109,6 +109,11 @@ func (w *keyWalk) walk(root any, in keyScope) {
 			}
 		case syntax.Test:
 			w.noteDenial(n, in)
+			if n.Op == "=" {
+				left, right := in.resolve(n.Left), in.resolve(n.Args[0])
+				w.requireReference(left, right)
+				w.requireReference(right, left)
+			}
 			if called := calledRule(w.cfg.Rules, n); called >= 0 {
 				w.call(w.cfg.Rules[called], n.Left.Call.Args, in)
 			}
@@ -178,6 +183,7 @@ func (w *keyWalk) compare(column tableColumn, e config.Entity) {
 		return
 	}
 	key := tableColumn{target.Identity(), target.Columns[target.Key[0]].Name}
+	w.requireReference(column, key)
 	if origins := w.origins(column); len(origins) > 1 && !w.areRelated(column, key) {
 		w.warn(CodeWrongTable,
 			fmt.Sprintf("looks for %s among the keys of entity %q, but that column refers to %s, so unrelated rows can match", column, e.Name, origins[1]),
@@ -202,6 +208,23 @@ func (w *keyWalk) compareSelected(column, selected tableColumn) {
 	}
 	if refers(column) {
 		w.warn(CodeWrongTable, problem, fmt.Sprintf("select a column that holds values of %s", w.origins(column)[1]))
+	}
+	w.requireReference(column, selected)
+}
+
+// requireReference reports a table's own id that stands where one of its references was meant, as
+// in id IN VISIBLE workspace on a table with a workspace_id.
+func (w *keyWalk) requireReference(id, other tableColumn) {
+	if !strings.EqualFold(id.name, "id") || other.name == "" || !w.isKey(id) || len(w.origins(id)) > 1 || w.areRelated(id, other) {
+		return
+	}
+	for _, c := range w.tables[id.table].Columns {
+		if meant := (tableColumn{id.table, c.Name}); len(w.origins(meant)) > 1 && w.areRelated(meant, other) {
+			w.warn(CodeWrongTable,
+				fmt.Sprintf("compares %s with %s, which holds the keys of another table, so unrelated rows can match", id, other),
+				fmt.Sprintf("write %s in place of %s", meant.name, id.name))
+			return
+		}
 	}
 }
 

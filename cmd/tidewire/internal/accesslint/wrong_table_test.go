@@ -39,14 +39,19 @@ func TestEntityOfAnotherTableThanTheForeignKey(t *testing.T) {
 	})
 	cfg.Rules = []config.Rule{{Name: "sees", Args: []string{"b"}, Where: "$b IN VISIBLE board OR sees($b)"}}
 	for rule, want := range map[string]int{
-		"list_id IN VISIBLE board":       1,
-		"card.list_id IN WRITABLE board": 1,
-		"list_id NOT IN VISIBLE board":   1,
-		"sees(list_id)":                  1,
-		"list_id IN VISIBLE list":        0,
-		"author IN VISIBLE profile":      0,
-		"loose IN VISIBLE board":         0,
-		"$list IN VISIBLE board":         0,
+		"list_id IN VISIBLE board":                           1,
+		"card.list_id IN WRITABLE board":                     1,
+		"list_id NOT IN VISIBLE board":                       1,
+		"sees(list_id)":                                      1,
+		"id IN VISIBLE list":                                 1,
+		"id IN (SELECT id FROM list)":                        1,
+		"EXISTS (SELECT 1 FROM list l WHERE l.id = card.id)": 1,
+		"id IN VISIBLE card":                                 0,
+		"id IN VISIBLE board":                                0,
+		"list_id IN VISIBLE list":                            0,
+		"author IN VISIBLE profile":                          0,
+		"loose IN VISIBLE board":                             0,
+		"$list IN VISIBLE board":                             0,
 
 		"list_id IN (SELECT id FROM list l WHERE l.board_id IN VISIBLE user)": 1,
 		"EXISTS (SELECT 1 FROM VISIBLE list WHERE sees(outer.list_id))":       1,

@@ -69,6 +69,8 @@ func NewGuard(env *cel.Env, pattern, text string, actions []tidewire.Action) (ti
 	switch strings.TrimSpace(text) {
 	case "public":
 		return tidewire.Public, nil
+	case "false":
+		return access.Closed, nil
 	case "authenticated":
 		return explained(tidewire.Authenticated, text, []string{"actor", "id"}), nil
 	case "readonly":

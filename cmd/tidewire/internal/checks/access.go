@@ -2,11 +2,11 @@ package checks
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
-	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -16,7 +16,7 @@ import (
 
 // access finds the declarations with which clients could widen their access or learn hidden data.
 func (x *examination) access(context.Context) {
-	x.found(accesslint.Open(x.cfg)...)
+	x.found(accesslint.IgnoresActor(x.cfg)...)
 	x.found(accesslint.Unfiltered(x.cfg)...)
 	x.found(accesslint.Ungrouped(x.cfg)...)
 	x.found(accesslint.Check(x.cfg)...)
@@ -24,25 +24,11 @@ func (x *examination) access(context.Context) {
 	x.found(accesslint.Wider(x.cfg)...)
 	x.found(accesslint.FilteredDenyLists(x.cfg)...)
 	x.found(accesslint.Mistaken(x.cfg)...)
-	x.found(accesslint.Racing(x.cfg)...)
+	x.found(accesslint.Disconnected(x.cfg)...)
+	x.found(accesslint.OptionalEquals(x.cfg)...)
 	x.found(accesslint.Misspelled(x.cfg)...)
 	x.found(accesslint.QuotedParameters(x.cfg)...)
 	x.found(accesslint.Advise(x.cfg)...)
-}
-
-// openStatements finds the sql queries that show a table without a rule to all signed-in users.
-func (x *examination) openStatements(context.Context) {
-	for _, q := range x.declared.Plans {
-		i := slices.IndexFunc(x.cfg.Queries, func(c config.Query) bool { return c.Name == q.Definition.Name })
-		if i < 0 || q.Definition.SQL == "" {
-			continue
-		}
-		var tables []string
-		for _, l := range q.Lookups() {
-			tables = append(tables, l.Table.Table)
-		}
-		x.found(accesslint.OpenStatement(x.cfg, x.cfg.Queries[i], tables)...)
-	}
 }
 
 // wrongTables compares each IN and EXISTS with the foreign keys.
@@ -83,26 +69,20 @@ func (x *examination) tableNamed(ctx context.Context, name string) *row.Table {
 		name = schema + "." + name
 	}
 	for _, spelling := range slices.Compact([]string{name, strings.ToLower(name)}) {
-		if t, err := x.db.Table(ctx, row.ParseName(x.db.Engine(), spelling)); err == nil {
+		t, err := x.db.Table(ctx, row.ParseName(x.db.Engine(), spelling))
+		if err == nil {
 			return t
+		}
+		if err := server.MarkOutage(x.db, err); errors.Is(err, server.ErrUnreachable) {
+			x.failDatabase(err)
 		}
 	}
 	return nil
 }
 
-// OpensAccess reports whether a finding fails `tidewire check --strict`.
-func OpensAccess(f finding.Finding) bool {
-	switch f.Code {
-	case accesslint.CodeEscalation, accesslint.CodeReference, accesslint.CodeUnruled, accesslint.CodeForbidden, accesslint.CodeUnbounded,
-		accesslint.CodeLeak, accesslint.CodeSecondEntity, accesslint.CodeWider, accesslint.CodeDenyList, server.CodeKeyUnknown, CodeIncomplete:
-		return true
-	}
-	return isPlainLeak(f)
-}
-
 // MayBeIntended reports whether a warning passes even `tidewire doctor --strict`.
 func MayBeIntended(f finding.Finding) bool {
-	return f.Code == accesslint.CodeProbe || f.Code == accesslint.CodeInclude ||
-		f.Code == accesslint.CodeUniqueInput || f.Code == accesslint.CodeRace || f.Code == accesslint.CodeAssumedSecret ||
+	return f.Code == accesslint.CodeProbe ||
+		f.Code == accesslint.CodeUniqueInput || f.Code == accesslint.CodeAssumedSecret ||
 		f.Code == accesslint.CodeTextDenyList || f.Code == accesslint.CodeQuotedParameter
 }

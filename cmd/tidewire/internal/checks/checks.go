@@ -38,13 +38,15 @@ type check struct {
 	// watched means that a running node reports the same problems by itself, and follows their
 	// changes. A [Monitor] leaves the check to it.
 	watched bool
+	// refuses means that the check can find what keeps a configuration from serving, so a start and
+	// a reload wait for it. All checks of the file can.
+	refuses bool
 }
 
 // list has the checks in the order of their reports.
 var list = []check{
 	{run: (*examination).access, needs: file},
-	{run: (*examination).rowGuardRules, needs: file},
-	{run: (*examination).writeGuards, needs: file},
+	{run: (*examination).documentNames, needs: file},
 	{run: (*examination).origins, needs: file},
 	{run: (*examination).app, needs: probe},
 	{run: (*examination).webhooks, needs: probe},
@@ -53,15 +55,15 @@ var list = []check{
 	{run: (*examination).openFiles, needs: probe},
 	{run: (*examination).streams, needs: probe},
 	{run: (*examination).cluster, needs: probe},
-	{run: (*examination).openStatements, needs: database},
-	{run: (*examination).wrongTables, needs: database},
+	{run: (*examination).wrongTables, needs: database, refuses: true},
 	{run: (*examination).textDenyLists, needs: database},
 	{run: (*examination).queries, needs: database},
 	{run: (*examination).referenceCollations, needs: database},
 	{run: (*examination).rowGuardKeys, needs: database},
 	{run: (*examination).rowGuardIdentities, needs: database},
 	{run: (*examination).documentPolicies, needs: database},
-	{run: (*examination).documentNames, needs: database, watched: true},
+	{run: (*examination).documentNames, needs: database, watched: true, refuses: true},
+	{run: (*examination).exposedDocuments, needs: database, refuses: true},
 	{run: (*examination).documents, needs: database},
 	{run: (*examination).documentRows, needs: database | probe},
 	{run: (*examination).times, needs: database},
@@ -73,7 +75,7 @@ var list = []check{
 	{run: (*examination).eventTable, needs: database | onPostgres | onMySQL, watched: true},
 	{run: (*examination).responses, needs: database},
 	{run: (*examination).mutationRisks, needs: database},
-	{run: (*examination).rowSecurity, needs: database | onPostgres | node, watched: true},
+	{run: (*examination).rowSecurity, needs: database | onPostgres | node, watched: true, refuses: true},
 	{run: (*examination).closedRowGuards, needs: database | onPostgres | node},
 	{run: (*examination).imports, needs: database | onPostgres},
 	{run: (*examination).sqlRole, needs: database | onPostgres},

@@ -25,5 +25,5 @@ func ofStore(f stream.Finding) finding.Finding {
 }
 
 func ofRowSecurity(subject declaration, f live.RowSecurityFinding) finding.Finding {
-	return finding.Warn(f.Code, subject.name, fmt.Sprintf("%s: %s", subject, f.Message), f.Fix)
+	return finding.Warn(f.Code, subject.name, fmt.Sprintf("%s: %s", subject, f.Message), f.Fix).About(subject.place)
 }

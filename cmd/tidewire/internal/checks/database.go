@@ -88,6 +88,9 @@ func (x *examination) declare(ctx context.Context) error {
 
 // failDatabase reports an error of the database, or of a declaration over it.
 func (x *examination) failDatabase(err error) {
+	if errors.Is(err, server.ErrUnreachable) && !x.isLate() {
+		x.outage = err
+	}
 	message := strings.Join(strings.Fields(err.Error()), " ")
 	switch {
 	case errors.Is(err, server.ErrMySQLUnreachable):

@@ -34,7 +34,6 @@ func (x *examination) documents(ctx context.Context) {
 			if err := x.updatesTable(ctx, x.db, subject, doc, tables); err != nil {
 				x.failDatabase(err)
 			}
-			x.exposedUpdates(x.cfg, subject, tables.Updates)
 		case doc.Options().Notifies() && tables.Reference != nil && len(documents.QueueDDL(tables)) > 0:
 			x.hint("DOCUMENT_TABLE", subject.name,
 				fmt.Sprintf("%s needs these columns for the changed webhook:", subject),
@@ -208,16 +207,6 @@ func (x *examination) updatesTable(ctx context.Context, db feed.Database, subjec
 	default:
 		return sqldialect.Unknown(db.Engine())
 	}
-	open, err := holds(ctx, db, `SELECT '' FROM pg_class, pg_roles WHERE pg_class.oid = $1::regclass AND NOT relrowsecurity
-		AND rolname IN ('anon', 'authenticated') AND has_any_column_privilege(pg_roles.oid, pg_class.oid, 'SELECT, INSERT')`, sqltext.QuoteTable(name))
-	if err != nil {
-		return err
-	}
-	if open {
-		x.warn("DOCUMENT_EXPOSED", subject.name,
-			fmt.Sprintf("%s: the roles of clients may use %s directly, which bypasses the row guard", subject, name),
-			enableRowSecurity(name))
-	}
 	return x.documentGrants(ctx, db, subject, doc, t)
 }
 
@@ -270,22 +259,5 @@ func (x *examination) documentGrantsInMySQL(ctx context.Context, subject declara
 		if !slices.Contains(ofKeys, f) {
 			x.fail("DOCUMENT_GRANT_MISSING", subject.name, fmt.Sprintf("%s: %s", subject, f.Cause), f.Fix)
 		}
-	}
-}
-
-// exposedUpdates warns of the declarations that let clients read the table itself.
-func (x *examination) exposedUpdates(cfg config.Config, subject declaration, updates *row.Table) {
-	warn := func(kind, name, from string) {
-		if from != "" && row.ParseName(updates.Engine, from) == updates.Name {
-			x.warn("DOCUMENT_EXPOSED", subject.name,
-				fmt.Sprintf("%s: the %s %q exposes %s, which bypasses the row guard", subject, kind, name, updates.Name),
-				fmt.Sprintf("remove the %s", kind))
-		}
-	}
-	for _, e := range cfg.Entities {
-		warn("entity", e.Name, e.From)
-	}
-	for _, q := range cfg.Queries {
-		warn("query", q.Name, q.From)
 	}
 }

@@ -56,6 +56,7 @@ type examination struct {
 	node     *tidewire.Node     // node
 	probing  Probing            // probe
 
+	outage   error      // the last one of the database
 	failures int        // critical findings
 	advised  []string   // the fixes that earlier queries needed
 	failing  []string   // the mutations that are known not to work
@@ -76,6 +77,13 @@ func (x *examination) run(ctx context.Context, selected func(check) bool) {
 			x.attempt("configuration", func() { c.run(x, ctx) })
 		}
 	}
+}
+
+// runOnNode is run for a node that serves clients, or is about to.
+func (x *examination) runOnNode(ctx context.Context, selected func(check) bool) {
+	// The node decides about access, so it must never plan from a prefetched copy of the catalog.
+	x.run(ctx, func(c check) bool { return selected(c) && c.needsAny(node) })
+	x.run(server.Prefetch(ctx, x.db, x.cfg), func(c check) bool { return selected(c) && !c.needsAny(node) })
 }
 
 // attempt makes a check, and reports it as unfinished if it panics.
@@ -101,6 +109,10 @@ func (x *examination) found(all ...finding.Finding) {
 		return
 	}
 	for _, f := range all {
+		f, isAccepted := x.judge(f)
+		if isAccepted {
+			continue
+		}
 		if f.Severity == finding.Critical {
 			x.failures++
 		}

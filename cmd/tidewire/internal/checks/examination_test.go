@@ -13,8 +13,8 @@ import (
 
 func wantUnchecked(t *testing.T, f finding.Finding, part string) {
 	t.Helper()
-	if f.Code != CodeIncomplete || f.Severity != finding.Unknown || !strings.Contains(f.Message, part) || !OpensAccess(f) {
-		t.Errorf("got %+v, want an unfinished check that names %q and fails check --strict", f, part)
+	if f.Code != CodeIncomplete || f.Severity != finding.Unknown || !strings.Contains(f.Message, part) || Refuses(f.Code) {
+		t.Errorf("got %+v, want an unfinished check that names %q and refuses nothing", f, part)
 	}
 }
 

@@ -85,8 +85,5 @@ func (x *examination) inspectRunning(ctx context.Context, declared server.Declar
 		x.failDatabase(err)
 	}
 	x.declared = served
-	due := func(c check) bool { return c.needsAny(database) && !c.needsAny(probe) && !c.watched }
-	// The node decides about access, so it must never plan from a prefetched copy of the catalog.
-	x.run(ctx, func(c check) bool { return due(c) && c.needsAny(node) })
-	x.run(server.Prefetch(ctx, x.db, x.cfg), func(c check) bool { return due(c) && !c.needsAny(node) })
+	x.runOnNode(ctx, func(c check) bool { return c.needsAny(database) && !c.needsAny(probe) && !c.watched })
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
 	"github.com/tidewire/tidewire/internal/db/advise"
 	"github.com/tidewire/tidewire/internal/finding"
 )
@@ -12,8 +11,7 @@ import (
 // worstFirst has the classes of findings. A finding belongs to the first that it fits.
 var worstFirst = []func(finding.Finding) bool{
 	func(f finding.Finding) bool { return f.Severity == finding.Critical },
-	isPlainLeak,
-	OpensAccess,
+	func(f finding.Finding) bool { return Refuses(f.Code) },
 	func(f finding.Finding) bool { return f.Severity == finding.Unknown },
 	func(f finding.Finding) bool { return f.Severity == finding.Warning && !isAboutPerformance(f) },
 	func(f finding.Finding) bool { return f.Severity == finding.Warning },
@@ -27,12 +25,6 @@ func SortWorstFirst[T any](items []T, findingOf func(T) finding.Finding) {
 		return slices.IndexFunc(worstFirst, func(fits func(finding.Finding) bool) bool { return fits(findingOf(item)) })
 	}
 	slices.SortStableFunc(items, func(a, b T) int { return cmp.Compare(class(a), class(b)) })
-}
-
-func isPlainLeak(f finding.Finding) bool {
-	return slices.Contains([]string{
-		accesslint.CodeOpen, accesslint.CodeWrongTable, accesslint.CodeUnjoined, accesslint.CodeUnfiltered, accesslint.CodeUngrouped,
-	}, f.Code)
 }
 
 func isAboutPerformance(f finding.Finding) bool {

@@ -48,13 +48,6 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 			x.detail("re-run if it uses %s", strings.Join(choices, "; "))
 		}
 	}
-	for _, n := range q.AllNested() {
-		if n.Ambiguous {
-			x.warn("INCLUDE_WITHOUT_FOREIGN_KEY", name,
-				fmt.Sprintf("query %q: include %s: both tables have the column that by names, and no foreign key says which refers to the other; the parent's is used", name, n.Name),
-				"write by: {related_column: parent_column}, or declare the foreign key")
-		}
-	}
 	if strings.EqualFold(q.Definition.EntityVisible, rls.Closed) { // it reads no rows, so it costs nothing
 		return
 	}

@@ -15,16 +15,6 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// writeGuards warns of the write conditions that let more users write than they seem to.
-func (x *examination) writeGuards(context.Context) {
-	for _, g := range x.cfg.RowGuards() {
-		x.writableWithoutRule(x.cfg, listed(g.List, g.Index, g.Pattern), g.Row.Write)
-	}
-	for _, m := range x.cfg.Mutations {
-		x.writableWithoutRule(x.cfg, declaration{"mutation", m.Name}, m.Require)
-	}
-}
-
 // documentPolicies compares the write conditions of documents with the policies of their tables.
 func (x *examination) documentPolicies(ctx context.Context) {
 	secured := func(doc config.Document) bool { return entityOf(x.cfg, doc.Row.Entity).RowSecurity }
@@ -59,34 +49,12 @@ func entityOf(cfg config.Config, name string) config.Entity {
 	return config.Entity{}
 }
 
-// writableEntities returns the entities that a condition names with IN WRITABLE, also in the rules
-// that it calls.
-func writableEntities(rules []config.Rule, condition string) (names []string) {
+// asksWritable reports whether a condition names an entity with IN WRITABLE.
+func asksWritable(condition, entity string) bool {
 	tree, _ := syntax.ParseCondition(condition) // the compiler reports an error
-	for _, item := range syntax.All[syntax.FromItem](tree) {
-		if item.Writable {
-			names = append(names, item.Name.Text)
-		}
-	}
-	for _, o := range syntax.All[syntax.Operand](tree) {
-		called := slices.IndexFunc(rules, func(r config.Rule) bool { return o.Calls(strings.ToLower(r.Name)) })
-		if called >= 0 {
-			others := slices.Delete(slices.Clone(rules), called, called+1) // a cycle ends here
-			names = append(names, writableEntities(others, rules[called].Where)...)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-func (x *examination) writableWithoutRule(cfg config.Config, subject declaration, condition string) {
-	for _, name := range writableEntities(cfg.Rules, condition) {
-		if e := entityOf(cfg, name); e.Name != "" && !e.RowSecurity && e.Write+e.Update+e.UpdateCheck == "" {
-			x.warn("WRITABLE_WITHOUT_RULE", subject.name,
-				fmt.Sprintf("%s: entity %q has no rule for updates, so every row that a user sees is WRITABLE", subject, name),
-				`give the entity a write or update condition, or write: "TRUE" if that is intended`)
-		}
-	}
+	return slices.ContainsFunc(syntax.All[syntax.FromItem](tree), func(item syntax.FromItem) bool {
+		return item.Writable && item.Name.Text == entity
+	})
 }
 
 // followUpdatePolicy returns the fix that makes a document follow the policies of its table.
@@ -113,7 +81,7 @@ func (x *examination) touchAsTidewire(subject declaration, doc config.Document, 
 		return
 	case t.Columns[doc.Touch].Update&survey.SignedIn == 0:
 		fix = fmt.Sprintf("grant UPDATE (%s) on %s to the role of signed-in users", survey.Quote(doc.Touch), t.SQL())
-	case rlsplan.UpdatesFewerRows(t) && !slices.Contains(writableEntities(nil, doc.Row.Write), doc.Row.Entity):
+	case rlsplan.UpdatesFewerRows(t) && !asksWritable(doc.Row.Write, doc.Row.Entity):
 		fix = followUpdatePolicy(doc, t)
 	default:
 		return

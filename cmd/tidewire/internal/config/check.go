@@ -113,7 +113,7 @@ func (c *Config) check() error {
 	if err := c.checkMySQL(); err != nil {
 		return err
 	}
-	if err := errors.Join(c.checkTogether(), c.checkQueries(), c.checkMutations(), c.checkRowGuards(), c.checkDurableStreams(), c.checkDocuments(), c.checkCluster(), c.checkConnections()); err != nil {
+	if err := errors.Join(c.checkTogether(), c.checkQueries(), c.checkMutations(), c.checkRowGuards(), c.checkDurableStreams(), c.checkDocuments(), c.checkCluster(), c.checkConnections(), c.checkAccepted()); err != nil {
 		return err
 	}
 	for i, o := range c.Objects {

@@ -14,6 +14,13 @@ type Condition struct {
 	// Table has the rows that it judges. It is empty for a named rule and a require.
 	Table string
 	SQL   string
+	// Args are the arguments of a named rule.
+	Args []string
+}
+
+// ReadsInputs reports whether the condition may read what a client sends. Access rules may not.
+func (c Condition) ReadsInputs() bool {
+	return c.Kind == "mutation" || c.Kind == "query" && c.Key != "visible"
 }
 
 // Conditions returns the conditions of all declarations, except those copied from policies into an
@@ -27,7 +34,7 @@ func (c *Config) Conditions() (all []Condition) {
 		}
 	}
 	for _, r := range c.Rules {
-		add("rule", r.Name, "", map[string]string{"where": r.Where})
+		all = append(all, Condition{Kind: "rule", Name: r.Name, Key: "where", SQL: r.Where, Args: r.Args})
 	}
 	tables := map[string]string{}
 	for _, e := range c.Entities {
@@ -41,8 +48,7 @@ func (c *Config) Conditions() (all []Condition) {
 	for _, q := range c.Queries {
 		add("query", q.Name, cmp.Or(q.From, tables[q.Entity]), map[string]string{"visible": q.Visible, "where": q.Where})
 		for _, inc := range q.AllIncludes() {
-			entity, _, _ := strings.Cut(cmp.Or(inc.One, inc.Many, inc.Count, inc.Sum, inc.Min, inc.Max), ".")
-			add("query", q.Name, tables[entity], map[string]string{"include " + strings.Join(inc.Path, "."): inc.Where})
+			add("query", q.Name, tables[inc.Entity()], map[string]string{"include " + strings.Join(inc.Path, "."): inc.Where})
 		}
 	}
 	for _, m := range c.Mutations {
@@ -55,6 +61,13 @@ func (c *Config) Conditions() (all []Condition) {
 		add("pattern", g.Pattern, tables[g.Row.Entity], map[string]string{"row.write": g.Row.Write})
 	}
 	return all
+}
+
+// Entity returns the name of the entity that an include reads. An aggregate names it together with
+// a column.
+func (inc Include) Entity() string {
+	aggregated, _, _ := strings.Cut(cmp.Or(inc.Sum, inc.Min, inc.Max), ".")
+	return cmp.Or(inc.One, inc.Many, inc.Count, aggregated)
 }
 
 // PlacedInclude is an include with the names that lead to it.

@@ -143,6 +143,8 @@ type Channel struct {
 
 	FlushInterval time.Duration `koanf:"flush_interval" yaml:"flush_interval,omitempty"`
 	Webhooks      []string      `koanf:"webhooks" yaml:"webhooks,omitempty"`
+
+	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 type Object struct {
@@ -150,6 +152,8 @@ type Object struct {
 	Guard   string `koanf:"guard" yaml:"guard"`
 
 	Row RowGuard `koanf:"row" yaml:"row,omitempty"`
+
+	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 // Entity declares an entity: see tidewire.Entity.
@@ -175,6 +179,8 @@ type Entity struct {
 	EvaluatePolicies bool   `koanf:"evaluate_policies" yaml:"evaluate_policies,omitempty"`
 	ImportedPolicies string `koanf:"imported_policies" yaml:"imported_policies,omitempty"`
 	Unfiltered       bool   `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
+
+	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 // Mutation declares a mutation: see write.Definition, and app.Caller for those that the
@@ -208,6 +214,8 @@ type Mutation struct {
 	RevealRows   bool `koanf:"reveal_rows" yaml:"reveal_rows,omitempty"`
 	RowSecurity  bool `koanf:"row_security" yaml:"row_security,omitempty"`
 	Unfiltered   bool `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
+
+	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 // The values of mutationConfig.Conflict.
@@ -272,6 +280,8 @@ type Query struct {
 	RowSecurity bool `koanf:"row_security" yaml:"row_security,omitempty"`
 
 	Input []paramConfig `koanf:"input" yaml:"input"`
+
+	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 type paramConfig struct {

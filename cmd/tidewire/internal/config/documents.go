@@ -22,6 +22,8 @@ type Document struct {
 	Webhooks []string `koanf:"webhooks" yaml:"webhooks,omitempty"`
 
 	MinEditorVersion int `koanf:"min_editor_version" yaml:"min_editor_version,omitempty"`
+
+	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 // Options returns the declaration without its guard and its seed.

@@ -15,6 +15,8 @@ type DurableStream struct {
 	MaxBytes int64         `koanf:"max_bytes" yaml:"max_bytes,omitempty"`
 	Lease    time.Duration `koanf:"lease" yaml:"lease,omitempty"`
 	Webhooks []string      `koanf:"webhooks" yaml:"webhooks,omitempty"`
+
+	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 func (c *Config) checkDurableStreams() error {

@@ -19,7 +19,7 @@ import (
 
 // leadingKey matches the key that an error starts with, and the field after a declaration's name,
 // as in: queries[2] "board": order: …
-var leadingKey = regexp.MustCompile(`^(?:unknown key |')?([\w.\[\]-]+)(?: "[^"]*": (\w+))?`)
+var leadingKey = regexp.MustCompile(`^(?:unknown key |')?([\w.\[\]-]+)(?: "[^"]*": (?:its )?(\w+))?`)
 
 // Locate adds to a configuration error the place of the key that it starts with, and advice, unless
 // the environment or a flag overrides that key. It returns other errors unchanged.

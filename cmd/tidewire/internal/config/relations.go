@@ -13,7 +13,12 @@ type Rule struct {
 	Name  string   `koanf:"name" yaml:"name"`
 	Args  []string `koanf:"args" yaml:"args"`
 	Where string   `koanf:"where" yaml:"where"`
+
+	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
 }
+
+// Definition returns the rule as the node takes it.
+func (r Rule) Definition() query.Rule { return query.Rule{Name: r.Name, Args: r.Args, Where: r.Where} }
 
 // Set declares a named SELECT: see query.Set.
 type Set struct {
@@ -22,6 +27,13 @@ type Set struct {
 	Watch      map[string]string `koanf:"watch" yaml:"watch,omitempty"`
 	Entities   []string          `koanf:"entities" yaml:"entities,omitempty"`
 	Unfiltered bool              `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
+
+	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
+}
+
+// Definition returns the set as the node takes it.
+func (s Set) Definition() query.Set {
+	return query.Set{Name: s.Name, SQL: s.SQL, Watch: s.Watch, Entities: s.Entities, Unfiltered: s.Unfiltered}
 }
 
 // nameList is a list, or one name by itself.

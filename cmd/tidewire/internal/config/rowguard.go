@@ -49,6 +49,7 @@ type GuardedPattern struct {
 	List    string // the key of its list, such as channels
 	Index   int
 	Pattern string
+	Guard   string
 	Row     RowGuard
 	// IsTransient means that it keeps no data, as a channel without a history.
 	IsTransient bool
@@ -57,16 +58,16 @@ type GuardedPattern struct {
 // RowGuards lists the patterns that have a row guard.
 func (c *Config) RowGuards() (all []GuardedPattern) {
 	for i, ch := range c.Channels {
-		all = append(all, GuardedPattern{"channels", i, ch.Pattern, ch.Row, ch.History.Options() == nil})
+		all = append(all, GuardedPattern{"channels", i, ch.Pattern, ch.Guard, ch.Row, ch.History.Options() == nil})
 	}
 	for i, o := range c.Objects {
-		all = append(all, GuardedPattern{"objects", i, o.Pattern, o.Row, false})
+		all = append(all, GuardedPattern{"objects", i, o.Pattern, o.Guard, o.Row, false})
 	}
 	for i, s := range c.DurableStreams {
-		all = append(all, GuardedPattern{"durable_streams", i, s.Pattern, s.Row, false})
+		all = append(all, GuardedPattern{"durable_streams", i, s.Pattern, s.Guard, s.Row, false})
 	}
 	for i, d := range c.Documents {
-		all = append(all, GuardedPattern{"documents", i, d.Pattern, d.Row, false})
+		all = append(all, GuardedPattern{"documents", i, d.Pattern, d.Guard, d.Row, false})
 	}
 	return slices.DeleteFunc(all, func(g GuardedPattern) bool { return g.Row.Entity == "" })
 }

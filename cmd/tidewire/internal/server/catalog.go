@@ -26,21 +26,21 @@ func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.C
 	c.Schema = dburl.Schema(string(cfg.Database))
 	c.Table = func(name row.Name) (*row.Table, error) {
 		table, err := described.Table(ctx, name)
-		return table, markOutage(db, err)
+		return table, MarkOutage(db, err)
 	}
 	for _, e := range cfg.Entities {
 		c.Entities[e.Name] = query.Visibility{
-			From: e.From, Visible: e.Visible, Policy: e.Policy != "", Columns: config.NoneIsNil(e.Columns), Hide: e.Hide,
+			From: e.From, Visible: e.Visible, Policy: e.Policy != "", RowSecurity: e.RowSecurity, Columns: config.NoneIsNil(e.Columns), Hide: e.Hide,
 			Write: e.Write, Update: e.Update, UpdateCheck: e.UpdateCheck,
 		}
 	}
 	for _, r := range cfg.Rules {
-		c.Rules[r.Name] = query.Rule(r)
+		c.Rules[r.Name] = r.Definition()
 	}
 	c.ForeignKeys = ForeignKeyReader(ctx, db)
 	c.Sets, c.Analyze = map[string]query.Set{}, analyzer(ctx, db)
 	for _, s := range cfg.Sets {
-		c.Sets[s.Name] = query.Set(s)
+		c.Sets[s.Name] = s.Definition()
 	}
 	return c
 }
@@ -56,7 +56,7 @@ func ForeignKeyReader(
 	}
 	return func(table row.Name) ([]sqlinfo.ForeignKey, error) {
 		keys, err := read(table)
-		return keys, markOutage(db, err)
+		return keys, MarkOutage(db, err)
 	}
 }
 

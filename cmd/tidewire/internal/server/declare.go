@@ -136,18 +136,21 @@ func declareAll(
 	}
 	ctx = Prefetch(ctx, db, cfg)
 	catalog := catalogOf(ctx, db, cfg)
+	if invalid := checkFile(cfg, catalog); len(invalid) > 0 {
+		return d, invalid
+	}
 	ctx = tryTogether(ctx, db, catalog, cfg)
 	for i, r := range cfg.Rules {
-		err := query.Rule(r).Check()
+		err := r.Definition().Check()
 		if err == nil && db != nil {
-			err = node.Rule(query.Rule(r))
+			err = node.Rule(r.Definition())
 		}
 		if err != nil {
 			refuse(err, "rules", i, r.Name)
 		}
 	}
 	for i, s := range cfg.Sets {
-		if err := declareSet(node, db, catalog, query.Set(s)); err != nil {
+		if err := declareSet(node, db, catalog, s.Definition()); err != nil {
 			refuse(err, "sets", i, s.Name)
 		}
 	}
@@ -249,7 +252,7 @@ func (d Declared) declareMutation(ctx context.Context, env guards, node *tidewir
 		err = exposure.ResponderOf(m.Write).Check(ctx, rowguard.LinkOf(node).Exposure)
 	}
 	if err != nil {
-		return markOutage(db, err)
+		return MarkOutage(db, err)
 	}
 	return usage.Check(m.InputRules(), declared.Write, m.Write)
 }
@@ -265,7 +268,7 @@ func requirementOf(ctx context.Context, db feed.Database, catalog query.Catalog,
 		return nil, err
 	}
 	*inputs.RulesOf(require) = m.InputRules()
-	return require, markOutage(db, require.Prepare(ctx))
+	return require, MarkOutage(db, require.Prepare(ctx))
 }
 
 // reason returns the text of an error without the name, which the place contains already.
@@ -282,8 +285,8 @@ func reason(err error, name string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(text, fmt.Sprintf("entity %q: ", name)), "query: ")
 }
 
-// declareEntity declares an entity. It returns the query for all of it too.
-func declareEntity(ctx context.Context, node *tidewire.Node, db feed.Database, catalog query.Catalog, e config.Entity) (*query.Query, tidewire.Entity, error) {
+// entityOf returns an entity without what depends on its table: its columns and its policy.
+func entityOf(e config.Entity) tidewire.Entity {
 	entity := tidewire.Entity{Name: e.Name, From: e.From, Visible: e.Visible, Writable: config.NoneIsNil(e.Writable), Write: e.Write, SkipDropped: len(e.Hide) > 0}
 	entity.Insert, entity.Update, entity.Delete, entity.Strict = e.Insert, e.Update, e.Delete, e.Strict
 	entity.UpdateCheck = e.UpdateCheck
@@ -291,6 +294,12 @@ func declareEntity(ctx context.Context, node *tidewire.Node, db feed.Database, c
 	entity.Unfiltered = e.Unfiltered
 	entity.EvaluatePolicies = e.EvaluatePolicies
 	entity.Every = e.Every
+	return entity
+}
+
+// declareEntity declares an entity. It returns the query for all of it too.
+func declareEntity(ctx context.Context, node *tidewire.Node, db feed.Database, catalog query.Catalog, e config.Entity) (*query.Query, tidewire.Entity, error) {
+	entity := entityOf(e)
 	table, err := tableOf(ctx, db, e.From)
 	if err != nil {
 		return nil, entity, err
@@ -334,7 +343,7 @@ func declareQuery(ctx context.Context, env guards, node *tidewire.Node, db feed.
 	d := definitionOf(q, whole, catalog)
 	compiled, policy, err := compile(d, q.Policy, table, catalog)
 	if err == nil {
-		err = tryQuery(ctx, db, compiled)
+		err = cmp.Or(ambiguousInclude(compiled), tryQuery(ctx, db, compiled))
 	}
 	if err == nil && db != nil && len(guardInputs(q.Guard)) > 0 { // Only now are the types of the inputs known.
 		guard, err = celrules.NewQueryGuard(env.env, q.Name, q.Guard, compiled.InputParams())
@@ -353,6 +362,20 @@ func declareQuery(ctx context.Context, env guards, node *tidewire.Node, db feed.
 		compiled.Class, compiled.Reason = full.Class, full.Reason
 	}
 	return compiled, cmp.Or(full, compiled), err
+}
+
+// ambiguousInclude returns an error if an include could join in two directions. q may be nil.
+func ambiguousInclude(q *query.Query) error {
+	if q == nil {
+		return nil
+	}
+	for _, n := range q.AllNested() {
+		if n.Ambiguous {
+			return fmt.Errorf("include %s: both tables have the column that by names, and no foreign key says which refers to the other, "+
+				"so it could show the wrong rows: write by: {RELATED_COLUMN: PARENT_COLUMN}, or declare the foreign key", n.Name)
+		}
+	}
+	return nil
 }
 
 // guardInputs returns the value for [exposure.GuardInputsOf].
@@ -374,6 +397,7 @@ func wholeOf(e config.Entity, shown []string) query.Definition {
 // definitionOf defines a query with the table and the columns of its entity. whole may be nil.
 func definitionOf(q config.Query, whole *query.Query, catalog query.Catalog) query.Definition {
 	d := q.Definition()
+	d.NeedsRules = audienceOf(q.Guard).NeedsRules()
 	if whole == nil {
 		return d
 	}
@@ -410,7 +434,7 @@ func tableOf(ctx context.Context, db feed.Database, from string) (*row.Table, er
 		return nil, nil
 	}
 	table, err := dbschema.In(ctx, db).Table(ctx, row.ParseName(db.Engine(), from))
-	err = markOutage(db, err)
+	err = MarkOutage(db, err)
 	if err != nil && !errors.Is(err, ErrUnreachable) {
 		return nil, fmt.Errorf("from: %w", err)
 	}
@@ -432,7 +456,10 @@ func declare(node *tidewire.Node, cfg config.Config, dev *Development, backend *
 			return config.Errorf("channels[%d] %q: guard: %v", i, c.Pattern, err)
 		}
 		guard, row := rowGuardOf(node, guard, c.Row)
-		if err := node.Channel(c.Pattern, env.hooked(c, tidewire.ChannelOptions{Guard: dev.guard(guard), Row: row, Presence: c.Presence, Policy: tidewire.Policy(c.Policy), History: c.History.Options(), FlushInterval: c.FlushInterval})); err != nil {
+		if row == nil || audienceOf(c.Guard).NeedsRules() { // The node cannot see through the wrapper.
+			guard = dev.guard(guard)
+		}
+		if err := node.Channel(c.Pattern, env.hooked(c, tidewire.ChannelOptions{Guard: guard, Row: row, Presence: c.Presence, Policy: tidewire.Policy(c.Policy), History: c.History.Options(), FlushInterval: c.FlushInterval})); err != nil {
 			return config.Errorf("channels[%d]: %s", i, wire.AsError(err).Message)
 		}
 	}

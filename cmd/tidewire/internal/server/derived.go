@@ -25,7 +25,7 @@ func analyzer(ctx context.Context, db feed.Database) func(string) (*sqlinfo.Sele
 		if err == nil {
 			known[sql] = info
 		} else if !errors.Is(err, sqlinfo.ErrRejected) {
-			err = markOutage(db, err)
+			err = MarkOutage(db, err)
 		}
 		return info, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/internal/db/dburl"
@@ -14,8 +13,8 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// DocumentNames are the documents of a configuration, for the commands that reject different names
-// for one document. A server only reports them, so that one which started still starts.
+// DocumentNames are the documents of a configuration, in which different names must not lead to
+// one document.
 type DocumentNames struct {
 	Engine   row.Engine
 	Declared []documents.Declared
@@ -44,38 +43,8 @@ func (n DocumentNames) Conflicts() (found []finding.Finding) {
 	for i, d := range n.Declared {
 		for _, f := range documents.FindConflicts(n.Engine, n.Declared[:i], d) {
 			f.Message = fmt.Sprintf("documents[%d] %q: %s", i, d.Pattern, f.Message)
-			found = append(found, f)
+			found = append(found, f.About("document"))
 		}
 	}
 	return found
-}
-
-// CodeKeyUnknown is the code of the findings of [DocumentNames.Undecided].
-const CodeKeyUnknown = "DOCUMENT_KEY_UNKNOWN"
-
-// Undecided returns a finding for each pattern that could not be judged.
-func (n DocumentNames) Undecided() (found []finding.Finding) {
-	const problem = "documents[%d] %q: the primary key of entity %q could not be read; names that differ only outside it are one document"
-	const fix = "list {%s} in row.key if in that key, or else in columns; tidewire doctor says how to keep what is stored"
-	for i, d := range n.Declared {
-		if undecided := d.Undecided(); len(undecided) > 0 {
-			found = append(found, finding.Warn(CodeKeyUnknown, d.Pattern,
-				fmt.Sprintf(problem, i, d.Pattern, d.Row.Entity),
-				fmt.Sprintf(fix, strings.Join(undecided, "}, {"))))
-		}
-	}
-	return found
-}
-
-// Errors returns each conflict with its fix.
-func (n DocumentNames) Errors() (errs []error) {
-	for _, c := range n.Conflicts() {
-		errs = append(errs, config.Errorf("%s. To fix it, %s", c.Message, c.Fix))
-	}
-	return errs
-}
-
-// NeedDatabase reports whether a pattern has placeholders that only the database can judge.
-func (n DocumentNames) NeedDatabase() bool {
-	return slices.ContainsFunc(n.Declared, func(d documents.Declared) bool { return len(d.Undecided()) > 0 })
 }

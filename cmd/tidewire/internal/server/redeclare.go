@@ -33,7 +33,7 @@ func withAppSecrets(c, of config.Config) config.Config {
 
 // redeclare applies all changed declarations and the secrets of the backend, or none of them. Those
 // that were written for another database or backend wait for the restart that these need.
-func (s *Server) redeclare(ctx context.Context, next config.Config) error {
+func (s *Server) redeclare(ctx context.Context, next config.Config, verdict Verdict) error {
 	now := s.Loaded
 	if next.App.URL != now.App.URL {
 		return nil
@@ -50,7 +50,7 @@ func (s *Server) redeclare(ctx context.Context, next config.Config) error {
 	var staged *tidewire.Node
 	declared := s.Declared
 	if changed || rotated && calls {
-		err := s.rehearse(ctx, cfg)
+		err := s.rehearse(ctx, cfg, verdict)
 		if err == nil {
 			staged, declared, err = s.stage(ctx, cfg, s.database)
 		}
@@ -72,7 +72,7 @@ func (s *Server) redeclare(ctx context.Context, next config.Config) error {
 }
 
 // rehearse finds errors without adding a table to the change feed.
-func (s *Server) rehearse(ctx context.Context, cfg config.Config) error {
+func (s *Server) rehearse(ctx context.Context, cfg config.Config, verdict Verdict) error {
 	if s.database == nil {
 		return nil
 	}
@@ -81,8 +81,11 @@ func (s *Server) rehearse(ctx context.Context, cfg config.Config) error {
 		return err
 	}
 	defer closeDB()
-	_, _, err = s.stage(ctx, cfg, db)
-	return err
+	node, _, err := s.stage(ctx, cfg, db)
+	if err != nil {
+		return err
+	}
+	return verdict(ctx, Staged{cfg, node, db})
 }
 
 // stage returns a node that has only the declarations.

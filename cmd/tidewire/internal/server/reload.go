@@ -12,9 +12,9 @@ import (
 )
 
 // Reload takes from another configuration what can change without harm, and logs which other keys
-// need a restart. It also reads the certificate and the key set again. After an error, nothing has
-// changed.
-func (s *Server) Reload(ctx context.Context, next config.Config) (err error) {
+// need a restart. It also reads the certificate and the key set again. Changed declarations must
+// pass the verdict. After an error, nothing has changed.
+func (s *Server) Reload(ctx context.Context, next config.Config, verdict Verdict) (err error) {
 	now := &s.Loaded
 	changed := config.Differing("", reflect.ValueOf(*now), reflect.ValueOf(next))
 	var pair *keyPairState
@@ -32,7 +32,7 @@ func (s *Server) Reload(ctx context.Context, next config.Config) (err error) {
 	if err := s.usePasswords(next); err != nil { // Checking the declarations needs connections.
 		return err
 	}
-	if err := s.redeclare(ctx, next); errors.Is(err, ErrUnreachable) {
+	if err := s.redeclare(ctx, next, verdict); errors.Is(err, ErrUnreachable) {
 		return wire.Busy(wire.CodeDatabaseUnavailable, err.Error())
 	} else if err != nil {
 		return err

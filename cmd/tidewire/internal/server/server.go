@@ -57,12 +57,6 @@ type Server struct {
 	reloads      chan chan<- error // never closed
 }
 
-// Check checks what a server checks at its start, except its stores and its database.
-func Check(ctx context.Context, cfg config.Config) error {
-	_, err := NewUnconnected(ctx, cfg)
-	return err
-}
-
 // NewUnconnected makes a server without stores, database or log, which is only examined.
 func NewUnconnected(ctx context.Context, cfg config.Config) (*Server, error) {
 	return New(ctx, cfg, nil, &Streams{}, nil, slog.New(slog.DiscardHandler))
@@ -132,6 +126,19 @@ func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *St
 	}
 	return s, nil
 }
+
+// Staged is a configuration that is declared on a node, which has served no client.
+type Staged struct {
+	Config   config.Config
+	Node     *tidewire.Node
+	Database feed.Database // nil if there is none
+}
+
+// Verdict returns an error if a staged configuration must not serve clients.
+type Verdict func(context.Context, Staged) error
+
+// Staged returns what a server that has not run yet would serve.
+func (s *Server) Staged() Staged { return Staged{s.cfg, s.Node, s.database} }
 
 // Database returns the database that the node serves, or nil.
 func (s *Server) Database() feed.Database { return s.database }
