@@ -143,7 +143,8 @@ func (r *run) decidedByWhere(check *precheck) bool {
 	entity := r.w.entity
 	comparesBefore := r.w.def.Conflict && len(r.before) > 0
 	setsRuleColumn := len(check.statements) > 0
-	return entity.Policy == nil && !entity.Strict && !comparesBefore && !setsRuleColumn && !r.ours.Computes() && !r.w.hides()
+	return entity.Policy == nil && !r.isStrict() && !comparesBefore && !setsRuleColumn &&
+		!r.ours.Computes() && !r.w.hides()
 }
 
 func (r *run) conditionalStatements(key json.RawMessage, columns []int, values []row.Value) ([]sqltx.Statement, error) {

@@ -93,6 +93,7 @@ func (r *run) requireVisible(ctx context.Context, amounts []set, known row.Row, 
 	}
 	judge := *r
 	judge.plan = &plan{table: r.table, key: r.key, sets: amounts, proposed: r.visible}
+	judge.strictness = r.strictness
 	c := &precheck{proposal: proposal{plan: judge.plan, origins: o, key: r.keyValues(), given: given}}
 	if known != nil && !c.changes(judge.ruleColumns()...) {
 		return known, nil

@@ -97,7 +97,9 @@ func (p phrase) in(text string) string { return text[p.at(0).Pos:p.at(len(p)-1).
 
 func isAny(t sqltext.Token, words ...string) bool { return slices.ContainsFunc(words, t.Is) }
 
-func isIdentifier(t sqltext.Token) bool { return t.Kind == sqltext.Word || t.Kind == sqltext.QuotedName }
+func isIdentifier(t sqltext.Token) bool {
+	return t.Kind == sqltext.Word || t.Kind == sqltext.QuotedName
+}
 
 // foldedName returns a name in a form in which equal names are equal strings.
 func foldedName(t sqltext.Token, dialect sqltext.Dialect) string {

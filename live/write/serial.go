@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // lockClass is the first key of the advisory locks: "TWst" in ASCII. The second is the table's OID.
@@ -14,27 +13,21 @@ const lockClass = "1415017332"
 // serialLocks returns the statements that make strict writes take turns where row locks cannot
 // protect their rules, as with count(*) < 3: the row that would break the rule does not exist yet.
 // A write locks its own table and those that such rules read, in the order of their names, until it
-// commits. Each statement returns the isolation level. SQLite has one writer anyway.
+// commits. Each statement returns the isolation level.
 func (w *Write) serialLocks(p *plan) (locks []sqltx.Statement, _ error) {
-	if !w.entity.Strict || p.dialect().OneWriter {
-		return nil, nil
-	}
-	var tables []*row.Table
-	found := false
-	for _, q := range p.ruleQueries() {
-		read, some := q.Unlockable()
-		tables = append(tables, read...)
-		found = found || some
-	}
-	if !found {
+	if p.strictness != takesTurns {
 		return nil, nil
 	}
 	if p.dialect().NoTransactionLocks {
-		return nil, misdeclared("strict with a count or a negated subquery needs PostgreSQL or SQLite")
+		return nil, misdeclared("%s, and %s cannot lock a count or a negated subquery: "+
+			"enforce the rule by a constraint or in your backend, and write strict: false in the entity",
+			w.whyStrict(), p.dialect().Title)
 	}
-	var names []string
-	for _, t := range append(tables, p.table) {
-		names = append(names, (&builder{t: t}).table())
+	names := []string{(&builder{t: p.table}).table()}
+	for _, read := range p.innerReads() {
+		if !read.Protected() {
+			names = append(names, (&builder{t: read.Table}).table())
+		}
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {

@@ -188,6 +188,7 @@ func newWrite(name string, def Definition, entity live.Entity, db feed.Database)
 	*exposure.ResponderOf(w) = exposure.Responder{
 		Respond: w.respond, Returning: w.returningColumns,
 		Needs: w.needs, Check: w.checkResponses, HiddenByPolicy: w.hiddenByPolicy,
+		CheckLocks: w.checkLocks,
 	}
 	w.whole = w
 	return w

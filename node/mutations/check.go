@@ -46,6 +46,9 @@ func (ms *Mutations) checkOne(ctx context.Context, d *declared, shown *exposure.
 	if err == nil && d.write != nil {
 		err = exposure.ResponderOf(d.write).Check(ctx, shown)
 	}
+	if err == nil && d.write != nil {
+		err = exposure.ResponderOf(d.write).CheckLocks(ctx)
+	}
 	for _, wrong := range []error{query.ErrDefinition, feed.ErrNoTable, feed.ErrTableUnfit, feed.ErrStatement} {
 		if errors.Is(err, wrong) {
 			return err

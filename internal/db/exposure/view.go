@@ -117,6 +117,8 @@ type Responder struct {
 	Returning func(ctx context.Context, shown *Columns) ([]sqltx.Column, error)
 	// Check fails if RETURNING or the count of a where would tell more than the queries do.
 	Check func(ctx context.Context, shown *Columns) error
+	// CheckLocks fails if the database would not let a prepared strict write lock its rows.
+	CheckLocks func(ctx context.Context) error
 	// Needs says what it takes to find the write's rows in each view that the caller wants.
 	Needs func(ctx context.Context, shown *Columns, wants func(*View) bool) []Need
 	// HiddenByPolicy names the columns whose declared values make the new row of an update fail

@@ -37,6 +37,8 @@ var postgresWrites = WriteForms{
 	DefaultRow: " DEFAULT VALUES",
 	WriteClock: "SELECT (extract(epoch FROM pg_catalog.now()) * 1000000)::bigint",
 	Isolation:  "SELECT current_setting('transaction_isolation')",
+	GrantForLock: `SELECT pg_catalog.format('GRANT UPDATE ON %s TO %I', $1::text, current_user)
+		WHERE NOT pg_catalog.has_any_column_privilege($1::text, 'UPDATE')`,
 }
 
 type postgresCatalog struct{}

@@ -184,7 +184,7 @@ func TestOnMySQLAStrictWriteKeepsItsPermission(t *testing.T) {
 func TestOnMySQLUnsupportedWritesAreRefusedAtTheStart(t *testing.T) {
 	w := mysqlWorld(t, "CREATE TABLE notes (id char(36) PRIMARY KEY DEFAULT (uuid()), title varchar(9))")
 	note := tidewire.Entity{Name: "note", From: "notes"}
-	capped := tidewire.Entity{Name: "tag", From: "tags", Strict: true, Insert: "(SELECT count(*) FROM tags) < 3"}
+	capped := tidewire.Entity{Name: "tag", From: "tags", Insert: "(SELECT count(*) FROM tags) < 3"}
 	for _, c := range []struct {
 		entity tidewire.Entity
 		def    tidewire.Write
@@ -194,7 +194,7 @@ func TestOnMySQLUnsupportedWritesAreRefusedAtTheStart(t *testing.T) {
 		{note, tidewire.Write{SQL: []string{"DELETE FROM notes WHERE id = ?"}}, "is not a parameter"},
 		{note, tidewire.Write{SQL: []string{"UPDATE notes SET missing = 1"}}, "missing"},
 		{note, tidewire.Write{Entity: "note", Insert: object{"title": "a"}}, "the key of notes cannot be read back; set id: $new.uuid"},
-		{capped, tidewire.Write{Entity: "tag", Insert: object{"name": "a"}}, "strict with a count or a negated subquery needs PostgreSQL"},
+		{capped, tidewire.Write{Entity: "tag", Insert: object{"name": "a"}}, "MySQL cannot lock a count"},
 	} {
 		declared, err := write.New("refused", c.def, c.entity, w.db)
 		if err == nil {
