@@ -235,12 +235,9 @@ func (c *compiler) describeAdmission(own *node) {
 	}
 	a.Always = a.HoldsGiven(func(string) bool { return false })
 	a.Never = !mayHold(own)
-	a.OnlyInputs = func(harmless plans.Harmless) bool {
+	a.OnlyInputs = func() bool {
 		return holdsIf(own, func(test *node) bool {
-			if test.ofInput {
-				return q.isFilled(test.col, harmless.Null)
-			}
-			if c.isOnlyLimited(test, own) && harmless.Limit(q.terms[test.col].Name) {
+			if test.ofInput || c.isOnlyLimited(test, own) {
 				return true
 			}
 			isLeftToGuard := a.GuardLacksInput && q.operandsOf(test).inputs != nil && c.readsOnlyShownColumns(test)

@@ -191,11 +191,11 @@ type preparedWhere struct {
 // prepareWhere prepares the conditions of a call before its transaction, because that may need
 // connections and guards. An error waits there, so that a repetition still gets its stored answer.
 func (a *audience) prepareWhere(ctx context.Context) context.Context {
-	isOpen := func(v *exposure.View, harmless plans.Harmless) bool {
+	isOpen := func(v *exposure.View, suffices func(*plans.Admission) bool) bool {
 		s := &scope{keepsFilters: true}
 		a.addView(ctx, s, v, plans.AdmissionForm{})
 		return len(s.open) > 0 || slices.ContainsFunc(s.conditional, func(v *view) bool {
-			return v.whereDecides && v.guard == exposure.Allowed && v.OnlyInputs(harmless)
+			return v.whereDecides && v.guard == exposure.Allowed && suffices(v.Admission)
 		})
 	}
 	isAllowed := func(v *exposure.View) bool {

@@ -15,7 +15,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // matcher is the where of a step. It is safe for concurrent use.
@@ -124,7 +123,7 @@ var errExposes = fmt.Errorf("%w: where", query.ErrDefinition)
 // since those are asked for each call.
 func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 	var unknown error
-	isOpen := func(v *exposure.View, harmless plans.Harmless) bool {
+	isOpen := func(v *exposure.View, suffices func(*plans.Admission) bool) bool {
 		if v.Query == nil || isPlain(v) {
 			return true
 		}
@@ -135,7 +134,7 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 			return false
 		}
 		admission := plans.Of(declared.compiled).Admission
-		return admission.OnlyInputs(harmless) && v.Query.Policy == nil && len(admission.GuardInput) == 0
+		return suffices(admission) && v.Query.Policy == nil && len(admission.GuardInput) == 0
 	}
 	isAllowed := func(*exposure.View) bool { return true }
 	for _, m := range w.matchers() {
@@ -146,8 +145,14 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 	return nil
 }
 
-// openness reports whether a view has all rows of its entity that matter.
-type openness func(v *exposure.View, harmless plans.Harmless) bool
+// openness reports whether the caller gets a view, and whether its conditions leave enough rows.
+type openness func(v *exposure.View, suffices func(*plans.Admission) bool) bool
+
+// hasAllRows reports whether a view lacks only rows that no input selects.
+func hasAllRows(a *plans.Admission) bool { return a.OnlyInputs() }
+
+// isSameForAll reports whether a view has rows, and at most filters them alike for all its users.
+func isSameForAll(a *plans.Admission) bool { return a.OnlyInputs() || !a.Personal && !a.Never }
 
 // checkExposure fails if the count could reveal a row or a column that no query shows.
 // isAllowed reports whether the caller may get any rows of a view.
@@ -158,18 +163,13 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 	}
 	w, uses := m.write, plans.Of(c.Query).Uses()
 	hasRule := strings.TrimSpace(w.entity.Visible) != "" || w.secured()
-	always := func(string) bool { return true }
-	isForAllUsers := func(v *exposure.View) bool { return isOpen(v, plans.Harmless{Null: always, Limit: always}) }
+	isForAllUsers := func(v *exposure.View) bool { return isOpen(v, hasAllRows) }
 	if !hasRule && !uses.Actor && !slices.ContainsFunc(exposure.Views(shown, w.entity.Name, w.table), isForAllUsers) {
 		return fmt.Errorf("%w would match the rows of all users, because only queries restrict %s: give it a visible rule, or compare with $actor",
 			errExposes, w.entity.Name)
 	}
 	for _, probed := range uses.Probed {
 		name := probed.Table.Columns[probed.Column].Name
-		harmless := plans.Harmless{
-			Null:  func(column string) bool { return column == name || probed.Own && c.excludesNull(column) },
-			Limit: func(column string) bool { return column == name },
-		}
 		reveals := fmt.Errorf("%w compares an input with %s.%s, which its count would reveal", errExposes, probed.Table.Table, name)
 		entities := c.entitiesOf(probed)
 		if len(entities) == 0 {
@@ -186,8 +186,10 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 			lacking := slices.IndexFunc(views, func(v *exposure.View) bool {
 				return !v.Shows(name) && (!isTotal(v) || !slices.ContainsFunc(views, isKnown))
 			})
-			if lacking >= 0 && !slices.ContainsFunc(views, func(v *exposure.View) bool { return v.Shows(name) && isOpen(v, harmless) }) {
-				return fmt.Errorf("%w, since %s lacks that column: show it there or in a query of all rows, or compare a key", reveals, views[lacking])
+			isCommon := func(v *exposure.View) bool { return v.Shows(name) && isOpen(v, isSameForAll) }
+			if lacking >= 0 && !slices.ContainsFunc(views, isCommon) {
+				return fmt.Errorf("%w, since %s lacks that column: show it there or in a query that has "+
+					"no access condition of its own, or compare a key", reveals, views[lacking])
 			}
 		}
 	}
@@ -195,12 +197,6 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 }
 
 func isTotal(v *exposure.View) bool { return v.Query != nil && v.Query.Definition.Derived() }
-
-// excludesNull reports whether the condition matches no row in which a column is NULL.
-func (c *compiledWhere) excludesNull(column string) bool {
-	i := c.Table.Column(column)
-	return i >= 0 && plans.Of(c.Query).Excludes(i, row.Value{}, true)
-}
 
 // entitiesOf returns those through which the condition may read a column. A set has none.
 func (c *compiledWhere) entitiesOf(probed plans.ProbedColumn) (entities []string) {

@@ -58,8 +58,8 @@ type Admission struct {
 	Never bool
 	// HoldsGiven reports whether it is certain to show one in which some columns are not NULL.
 	HoldsGiven func(hasValue func(column string) bool) bool
-	// OnlyInputs reports whether it lacks only rows that no input selects, for harmless reasons.
-	OnlyInputs func(Harmless) bool
+	// OnlyInputs reports whether it lacks only rows that no input selects.
+	OnlyInputs func() bool
 	// Personal means that the query's own conditions depend on the actor, on knowing a secret, or
 	// on an input that the guard is not asked about.
 	Personal bool
@@ -81,12 +81,6 @@ type Admission struct {
 	Lookups []sqlinfo.Lookup
 	// AssumedSecrets are the columns of tables without an entity that a free input has to equal.
 	AssumedSecrets []string
-}
-
-// Harmless says, by their column, which values do not matter although no input selects them.
-type Harmless struct {
-	// Null is about NULL, and Limit about all that the declaration of an input excludes.
-	Null, Limit func(column string) bool
 }
 
 // InputSearch says where candidates for the inputs of an admission come from.

@@ -128,17 +128,3 @@ func TestResponsesFindSeveralInputsInOneValue(t *testing.T) {
 		}
 	})
 }
-
-func TestWhereProbesOnlyTheColumnOfAnInputWithAMax(t *testing.T) {
-	testenv.Rare(t)
-	onEach(t, func(t *testing.T, w *world) {
-		w.createStaff()
-		payroll := payrollWhere("owner = $who")
-		payroll.Input = map[string]query.Param{"who": {Max: 20}}
-		w.serveStaff(payroll)
-		byOwner := w.declare(tidewire.Write{Entity: "person", Where: "owner = $who", Update: object{"name": "x"}})
-		w.wantVerdict("ann", byOwner, object{"who": "ann"}, "ok")
-		bySalary := w.declare(tidewire.Write{Entity: "person", Where: "owner IS NOT NULL AND salary > $n", Update: object{"name": "x"}})
-		w.wantVerdict("ann", bySalary, object{"n": 1}, "WRITE_FORBIDDEN")
-	})
-}

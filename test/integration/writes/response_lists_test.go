@@ -53,30 +53,3 @@ func TestResponsesOfSeveralStatementsJudgeTheLastVersionOfARow(t *testing.T) {
 		w.wantSalary("a value that no query has had", w.post("ann", "move", "", `{"input": {"id": 1}}`), false)
 	})
 }
-
-func TestWhereProbesNoColumnOfAQueryThatLimitsItsInput(t *testing.T) {
-	testenv.Rare(t)
-	onEach(t, func(t *testing.T, w *world) {
-		w.createStaff()
-		for _, c := range []struct {
-			query, where string
-			counts       bool
-		}{
-			{"id = $id", "salary > $least", true},
-			{"salary > $n", "salary > $least", true},
-			{"team = $team", "salary > $least", false}, // No input selects a row without a team.
-			{"team = $team", "salary > $least AND (team = 1 OR id = 1)", false},
-			{"team = $team", "salary > $least AND team IS NOT NULL", true},
-			{"team = $team", "salary > $least AND team < $least", true},
-			{"lower(owner) = $who", "salary > $least AND owner = $actor.id", true},
-			{"team <= $most AND $most < 1", "salary > $least AND team IS NOT NULL", false},
-		} {
-			w.serveStaff(payrollWhere(c.query))
-			probe := &tidewire.Write{Entity: "person", Where: c.where, Update: object{"name": "x"}}
-			check(w.node.Mutation(tidewire.Mutation{Name: "probe", Guard: tidewire.Public, Write: probe}))
-			if got := w.post("ann", "probe", "", `{"input": {"least": 7000}}`); strings.Contains(got, `"count":1`) != c.counts {
-				t.Errorf("%+v: got %s", c, got)
-			}
-		}
-	})
-}

@@ -257,3 +257,34 @@ func TestWhereBindsAQueuedWriteToItsClaims(t *testing.T) {
 	w.wantVerdict("red", queued, nil, "ok")
 	w.wantVerdict("blue", queued, nil, "IDENTITY_CHANGED")
 }
+
+// A list shows salaries. A search that shows only names must not take that column away.
+func TestWhereBesideANarrowQuery(t *testing.T) {
+	onEach(t, func(t *testing.T, w *world) {
+		w.createStaff()
+		for _, c := range []struct {
+			list tidewire.Query
+			want string
+		}{
+			{payrollWhere("team = $team"), "ok"},
+			{payrollWhere("team = $team AND owner IS NOT NULL AND id < 100"), "ok"},
+			{payrollWhere("salary > $n"), "ok"},
+			// These show each user other salaries, and the count would tell the rest.
+			{ownPayroll, "WRITE_FORBIDDEN"},
+			{teamPayroll, "WRITE_FORBIDDEN"},
+			{payrollWhere("team IN VISIBLE team"), "WRITE_FORBIDDEN"},
+			{payrollWhere("token = $token"), "WRITE_FORBIDDEN"},
+			{payrollWhere("FALSE"), "WRITE_FORBIDDEN"},
+		} {
+			w.serveStaff(c.list)
+			rename := func(where string) string {
+				return w.declare(tidewire.Write{Entity: "person", Where: where, Update: object{"name": "x"}})
+			}
+			input := object{"ids": []int{1}, "n": 7001}
+			if got := w.send("ann", rename("id IN $ids AND salary = $n"), input).verdict(); got != c.want {
+				t.Errorf("beside %+v: got %s, want %s", c.list.Definition, got, c.want)
+			}
+			w.wantVerdict("ann", rename("token = $token"), object{"token": "secret"}, "WRITE_FORBIDDEN")
+		}
+	})
+}
