@@ -9,28 +9,19 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/narrowing"
-	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
 	"github.com/tidewire/tidewire/mutation"
 )
 
-func (a *audience) prepareReturning(ctx context.Context) (err error) {
-	described := a.w.returning.Load()
-	version := a.w.schemaVersion(ctx, timing.Checks)
-	views := exposure.Count(a.shown)
-	if described == nil || described.version != version || described.views != views {
-		described, err = a.w.describeReturning(ctx, a.shown)
-		if errors.Is(err, query.ErrDefinition) {
-			return err
-		}
-		if err != nil {
-			return outdated(catalogError(ctx, err))
-		}
-		described.version = version
-		described.views = views
-		a.w.returning.Store(described)
+func (a *audience) prepareReturning(ctx context.Context) error {
+	described, err := a.w.presentReturning(ctx, a.shown)
+	if errors.Is(err, query.ErrDefinition) {
+		return err
+	}
+	if err != nil {
+		return outdated(catalogError(ctx, err))
 	}
 	a.returning = described
 	for table, t := range described.tables {

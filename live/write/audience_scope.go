@@ -208,7 +208,7 @@ func (a *audience) shownIn(v *exposure.View, form plans.AdmissionForm) *exposure
 	if !form.ForOwnRow {
 		return v
 	}
-	common := &exposure.View{Query: v.Query, Path: v.Path, Entity: v.Entity, Columns: v.Columns}
+	common := v.Copy()
 	for _, other := range exposure.Views(a.shown, v.Entity, row.Name{}) {
 		common.Columns = plans.Narrow(common.Columns, other.Columns)
 	}

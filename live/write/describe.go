@@ -168,7 +168,7 @@ func (w *Write) Inspect(ctx context.Context) (Description, error) {
 		}
 		var columns []row.Column
 		for _, c := range signature.Columns {
-			if w.returns(c) {
+			if w.returns(w.returning.Load(), &s, c) {
 				columns = append(columns, c.Column)
 			}
 		}

@@ -32,7 +32,9 @@ func (w *Write) shows(c sqltx.Column) bool {
 }
 
 // returns reports whether any caller may get a RETURNING column.
-func (w *Write) returns(c sqltx.Column) bool { return w.def.RevealRows || w.shows(c) }
+func (w *Write) returns(schema *returningSchema, s *statement, c sqltx.Column) bool {
+	return w.def.RevealRows || w.shows(c) && !schema.withholds(s, c)
+}
 
 // shownColumns is not part of the plan, because queries may be declared at any time.
 func (w *Write) shownColumns(p *plan) []int {
@@ -110,11 +112,15 @@ func (w *Write) collect(ctx context.Context, tx sqltx.Querier, q feed.Select, s 
 		return err
 	}
 	q.Table = &row.Table{Engine: w.db.Engine()}
+	var schema *returningSchema
+	if a := audienceOf(ctx); a != nil {
+		schema = a.returning
+	}
 	var shown []int
 	var origins []returnedColumn
 	for i, c := range s.columns {
 		q.Table.Columns = append(q.Table.Columns, row.Column{Name: c.Name, Type: withoutLabels(c.Type)})
-		if i < len(described) && w.returns(c) {
+		if i < len(described) && w.returns(schema, s.statement, c) {
 			shown = append(shown, i)
 			origins = append(origins, described[i])
 		}

@@ -6,9 +6,11 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/exposure"
+	"github.com/tidewire/tidewire/internal/db/secrets"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/timing"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -53,6 +55,35 @@ func (w *Write) filtersRows() bool {
 	return !w.def.RevealRows && slices.ContainsFunc(w.sql, func(s statement) bool { return s.returning })
 }
 
+// presentReturning is [Write.describeReturning], unless the last description is still current.
+func (w *Write) presentReturning(
+	ctx context.Context, shown *exposure.Columns,
+) (*returningSchema, error) {
+	version := w.schemaVersion(ctx, timing.Checks)
+	views := exposure.Count(shown)
+	if last := w.returning.Load(); last != nil && last.version == version && last.views == views {
+		return last, nil
+	}
+	described, err := w.describeReturning(ctx, shown)
+	if err == nil {
+		described.version = version
+		described.views = views
+		w.returning.Store(described)
+	}
+	return described, err
+}
+
+// withholds reports whether a statement returns a column that looks secret only by its *, from a
+// table that has no views to decide. The schema may be nil.
+func (schema *returningSchema) withholds(s *statement, c sqltx.Column) bool {
+	if schema == nil || schema.tables[c.Table] != nil || c.Key || c.Origin == "" {
+		return false
+	}
+	namesColumn := func(t sqltext.Token) bool { return t.Names(c.Origin) }
+	return !slices.ContainsFunc(s.outline.returned, namesColumn) &&
+		secrets.Likely(c.Table.Table, row.Column{Name: c.Origin, Type: c.Type})
+}
+
 // describeReturning fails with [query.ErrDefinition] if a statement breaks the rule.
 func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) (*returningSchema, error) {
 	schema := &returningSchema{tables: map[row.Name]*row.Table{}}
@@ -81,6 +112,7 @@ func (w *Write) describeReturning(ctx context.Context, shown *exposure.Columns) 
 			if table, err = w.presentSchema(ctx).Table(ctx, name); err != nil {
 				return schema, err
 			}
+			exposure.NoteSecrets(shown, name, table)
 			schema.tables[name] = table
 		}
 		if schema.statements[n], err = w.describeResult(ctx, n, signature.Columns, table); err != nil {
@@ -233,7 +265,7 @@ func (w *Write) withKey(n int, result []sqltx.Column, table *row.Table) (*statem
 
 // returningColumns implements [exposure.Responder.Returning].
 func (w *Write) returningColumns(ctx context.Context, shown *exposure.Columns) (all []sqltx.Column, err error) {
-	schema, err := w.describeReturning(ctx, shown)
+	schema, err := w.presentReturning(ctx, shown)
 	for _, s := range schema.statements {
 		for _, c := range s.columns {
 			if schema.tables[c.Table] != nil {

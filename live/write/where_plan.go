@@ -180,6 +180,11 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 		}
 		for _, entity := range entities {
 			views := exposure.Views(shown, entity, probed.Table.Name)
+			isSecret := probed.Table.Columns[probed.Column].Secret
+			if isSecret && slices.ContainsFunc(views, func(v *exposure.View) bool { return v.Columns == nil }) {
+				return fmt.Errorf("%w, since it looks secret and is withheld: compare a key or, to send it "+
+					"to clients, list it in the columns of entity %q", reveals, entity)
+			}
 			isKnown := func(v *exposure.View) bool { return v.Shows(name) && isAllowed(v) }
 			// A total has no rows from which it could keep a column. It counts only against a
 			// caller who gets the column from no other view.

@@ -115,7 +115,7 @@ func TestSecretColumnsReachNoClient(t *testing.T) {
 					return strings.Contains(got, want)
 				})
 			}
-			for _, name := range []string{"rename"} {
+			for _, name := range []string{"rename", "renameInSQL"} {
 				input := map[string]any{"id": 1, "name": "bob"}
 				answer, err := node.Mutate(t.Context(), tidewire.Actor{ID: "ann"}, name, input, tidewire.MutateOptions{})
 				text, _ := json.Marshal(answer) // Its parts are JSON.

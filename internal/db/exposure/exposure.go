@@ -31,7 +31,20 @@ type source struct {
 func (c *Columns) AddEntity(name, from string, columns []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.sources = append(c.sources, source{from: from, whole: &View{Entity: name, Columns: slices.Clone(columns)}})
+	whole := &View{Entity: name, Columns: slices.Clone(columns), secrets: &sync.Map{}}
+	c.sources = append(c.sources, source{from: from, whole: whole})
+}
+
+// NoteSecrets makes the views of a table show its secret columns only if they list them. Views are
+// declared without the database, so whoever has described the table calls this.
+func NoteSecrets(c *Columns, name row.Name, table *row.Table) {
+	for _, v := range Views(c, "", name) {
+		for _, column := range table.Columns {
+			if column.Secret {
+				v.secrets.Store(column.Name, true)
+			}
+		}
+	}
 }
 
 // AddQuery records an unrestricted query over an entity or, if that is empty, over a table.
@@ -61,6 +74,7 @@ func (c *Columns) add(from string, v *View) {
 	defer c.mu.Unlock()
 	v.Columns = slices.Clone(v.Columns)
 	if v.Entity == "" {
+		v.secrets = &sync.Map{}
 		c.sources = append(c.sources, source{from: from, whole: v})
 		return
 	}
@@ -68,6 +82,7 @@ func (c *Columns) add(from string, v *View) {
 		if s.whole.Entity != v.Entity {
 			continue
 		}
+		v.secrets = s.whole.secrets
 		v.Columns = slices.DeleteFunc(v.Columns, func(name string) bool { return !s.whole.Shows(name) })
 		if v.Columns == nil {
 			v.Columns = s.whole.Columns

@@ -73,10 +73,12 @@ type View struct {
 	Path []string
 	// Entity is that of the view's rows, or empty.
 	Entity string
-	// Columns are those that it shows. Nil means all.
+	// Columns are those that it shows. Nil means all but the secret ones.
 	Columns []string
 	// Compiled belongs to package write, whose writes share it.
 	Compiled sync.Map
+
+	secrets *sync.Map // the names from [NoteSecrets], shared by the views of an entity
 }
 
 // String names the view in messages.
@@ -92,7 +94,18 @@ func (v *View) String() string {
 
 // Shows reports whether the view has a column.
 func (v *View) Shows(column string) bool {
-	return v.Columns == nil || slices.Contains(v.Columns, column)
+	if v.Columns != nil {
+		return slices.Contains(v.Columns, column)
+	}
+	_, isSecret := v.secrets.Load(column)
+	return !isSecret
+}
+
+// Copy returns the view without what was compiled for it.
+func (v *View) Copy() *View {
+	return &View{
+		Query: v.Query, Path: v.Path, Entity: v.Entity, Columns: v.Columns, secrets: v.secrets,
+	}
 }
 
 // Attempt runs a mutation, or finds its stored answer.

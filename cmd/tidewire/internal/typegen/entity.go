@@ -66,10 +66,11 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 			continue
 		}
 		m.Write.Restrict(shown.Shown)
-		if t.writes[m.Name], err = m.Write.Inspect(ctx); err != nil {
+		if t.returning[m.Name], err = exposure.ResponderOf(m.Write).Returning(ctx, shown); err != nil {
 			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
 		}
-		if t.returning[m.Name], err = exposure.ResponderOf(m.Write).Returning(ctx, shown); err != nil {
+		// Inspect leaves out the secret columns that Returning has found.
+		if t.writes[m.Name], err = m.Write.Inspect(ctx); err != nil {
 			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
 		}
 		steps := stepsOf(m, t.writes[m.Name])
