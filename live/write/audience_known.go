@@ -78,14 +78,14 @@ func (s *subject) hasReplacedCell() bool {
 func (s *subject) noteSet(r *run, to set, stored row.Value) {
 	c := r.table.Columns[to.column]
 	raw, err := to.json(&r.in)
-	if err != nil || stored.Kind() == row.Absent || to.param != "" && !to.isKnownToClient() {
+	if err != nil || stored.Kind() == row.Absent || !to.isFixed() && !to.isKnownToClient() {
 		return
 	}
 	told := cellOf(c.Name, row.AppendJSON(nil, c.Type, stored))
 	origins := r.origins.Load()
 	isOnlyWriter := origins != nil && !origins.hasTriggers && len(r.audience.w.steps) <= 1
 	switch {
-	case isOnlyWriter && (to.adds || to.param == ""): // The database may round it, but adds nothing.
+	case isOnlyWriter && (to.adds || to.isFixed()): // The database may round it, but adds nothing.
 		s.predicted[told] = true
 	case to.subtracts:
 		s.noteSum(told, -numberOf(string(raw)))
@@ -194,4 +194,7 @@ func isPresentTime(c row.Column, format string, at time.Time, stored row.Value) 
 
 // isKnownToClient reports whether a value is an input or the actor's id. Other claims may come from
 // a session that the client cannot read.
-func (s source) isKnownToClient() bool { return s.fromClient() || s.param == actorPrefix+"id" }
+func (s source) isKnownToClient() bool {
+	isUnknown := func(leaf source) bool { return !leaf.fromClient() && leaf.param != actorPrefix+"id" }
+	return !slices.ContainsFunc(s.leaves(), isUnknown)
+}

@@ -18,6 +18,7 @@ type Description struct {
 	Key    []string
 	Params []Param
 	// Values are those of Insert, Upsert or Update, with the form of $now that fits the column.
+	// In an array or an object too, a text that begins with one $ is a parameter.
 	Values map[string]any
 	// Defaults are what a new record has in columns for which there may be no value. Those that
 	// only the database can tell are missing.
@@ -93,6 +94,13 @@ func (w *Write) describe() Description {
 		}
 		d.Params = append(d.Params, param)
 	}
+	for _, s := range p.sets {
+		for _, leaf := range s.leaves() {
+			if s.template != nil && leaf.fromClient() { // It may be any JSON, but is required.
+				d.Params = withParam(d.Params, Param{Name: leaf.param, Null: true})
+			}
+		}
+	}
 	d.Values, d.Defaults = map[string]any{}, map[string]any{}
 	always := map[int]bool{} // columns that the client cannot leave out
 	for _, s := range p.sets {
@@ -132,6 +140,8 @@ func (w *Write) describe() Description {
 // can tell, as for a time without a date.
 func describeValue(c row.Column, s source) any {
 	switch {
+	case s.template != nil:
+		return describeJSON(s.template.tree)
 	case s.now == timeformat.Auto && c.Type.Kind == row.Opaque:
 		return nil
 	case s.now == timeformat.Auto:
@@ -222,13 +232,8 @@ func defaultOf(c row.Column) (v any, known bool) {
 // shownAs returns a value as lists show it, in the form of Values.
 func shownAs(t row.Type, v row.Value) (any, bool) {
 	raw := json.RawMessage(row.AppendJSON(nil, t, v))
-	if raw[0] != '"' {
-		return raw, true
+	if raw[0] == '"' || hasDollarText(raw) {
+		return describeJSON(decodeJSON(raw)), true
 	}
-	var text string
-	err := json.Unmarshal(raw, &text)
-	if strings.HasPrefix(text, "$") {
-		text = "$" + text
-	}
-	return text, err == nil
+	return raw, true
 }

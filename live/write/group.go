@@ -124,15 +124,19 @@ func (r *run) announce(following func() ([]sqltx.Statement, error)) {
 
 // newID returns the value of $new.uuid or $new.uuid7 for a column.
 func (r *run) newID(s set) json.RawMessage {
-	id := makeUUID(s.param, r.table.Columns[s.column].Type.Kind, r.in.at)
+	return r.sameInReplay(s.column, makeUUID(s.param, r.table.Columns[s.column].Type.Kind, r.in.at))
+}
+
+// sameInReplay returns the first random value that a member of a group has made for a column.
+func (r *run) sameInReplay(column int, value json.RawMessage) json.RawMessage {
 	m := r.member()
 	if m == nil {
-		return id
+		return value
 	}
-	if m.ids[s.column] == nil {
-		m.ids[s.column] = id
+	if m.ids[column] == nil {
+		m.ids[column] = value
 	}
-	return m.ids[s.column]
+	return m.ids[column]
 }
 
 // requireUnchanged rejects the late read of an inserted row that differs from the one which the

@@ -24,9 +24,10 @@ func (w *Write) hides() bool {
 
 // compileMayHide checks the listed columns, after the rules have been compiled.
 func (w *Write) compileMayHide(p *plan) error {
+	isSteered := func(s source) bool { return s.fromClient() || strings.HasPrefix(s.param, stepPrefix) }
 	for _, name := range w.def.MayHide {
 		c := p.table.Column(name)
-		isChosen := func(s set) bool { return s.column == c && (s.fromClient() || strings.HasPrefix(s.param, stepPrefix)) }
+		isChosen := func(s set) bool { return s.column == c && slices.ContainsFunc(s.leaves(), isSteered) }
 		switch {
 		case c < 0:
 			return misdeclared("may_hide: table %s has no column %q", p.table.Name, name)
@@ -124,7 +125,7 @@ func (w *Write) contradicted(p *plan, condition *query.Query) string {
 	var names []string
 	for _, s := range p.sets {
 		c := p.table.Columns[s.column]
-		if s.adds || s.param != "" {
+		if s.adds || !s.isFixed() {
 			continue
 		}
 		v := row.IntValue(0) // Of a time, it is only known that it is not NULL.
@@ -143,7 +144,8 @@ func (w *Write) contradicted(p *plan, condition *query.Query) string {
 func (w *Write) hiddenByPolicy(ctx context.Context) (all []string) {
 	for _, part := range append(w.parts(), w) {
 		p := part.plan.Load()
-		if p == nil || !part.entity.RowSecurity || part.def.Update == nil || !slices.ContainsFunc(p.sets, func(s set) bool { return s.param == "" }) {
+		if p == nil || !part.entity.RowSecurity || part.def.Update == nil ||
+			!slices.ContainsFunc(p.sets, set.isFixed) {
 			continue
 		}
 		policies := decider{db: w.db, catalog: w.catalog, define: func(context.Context, *dbschema.Description) (question, error) {

@@ -113,7 +113,9 @@ func (r *run) hasFinalRow() bool {
 func (r *run) shownInputBytes() (n int) {
 	for _, s := range r.sets {
 		if slices.Contains(r.seen.Columns, s.column) {
-			n += len(r.in.given[s.param])
+			for _, leaf := range s.leaves() {
+				n += len(r.in.given[leaf.param])
+			}
 		}
 	}
 	return n

@@ -83,7 +83,7 @@ func (w *Write) mayName(c sqltx.Column) bool {
 		return false
 	}
 	i := p.table.Column(c.Origin)
-	supplied := slices.ContainsFunc(p.sets, func(s set) bool { return s.column == i && s.fromClient() })
+	supplied := slices.ContainsFunc(p.sets, func(s set) bool { return s.column == i && s.hasInput() })
 	return slices.Contains(p.seen.Columns, i) && (supplied || w.shows(c))
 }
 

@@ -94,7 +94,7 @@ func (w *Write) statementOf(p *plan, columns []int) rlsplan.Statement {
 	}
 	for _, set := range p.sets {
 		name := p.table.Columns[set.column].Name
-		if !set.fromClient() {
+		if !set.hasInput() {
 			s.ByServer = append(s.ByServer, name)
 		}
 		if !set.fromClient() || slices.Contains(columns, set.column) {

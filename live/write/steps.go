@@ -221,8 +221,8 @@ func (s *step) parseValues(all []*step) error {
 	for _, values := range s.values() {
 		for _, column := range slices.Sorted(maps.Keys(values)) {
 			from, err := sourceOf(values[column], all != nil)
-			if err == nil {
-				err = s.note(from.param, all)
+			for _, leaf := range from.leaves() {
+				err = cmp.Or(err, s.note(leaf.param, all))
 			}
 			if err != nil {
 				return fmt.Errorf("column %s: %w", column, err)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // StepDescription describes one of [Definition.Steps].
@@ -48,6 +50,9 @@ func withParam(params []Param, p Param) []Param {
 	i := slices.IndexFunc(params, func(other Param) bool { return other.Name == p.Name })
 	if i < 0 {
 		return append(params, p)
+	}
+	if params[i].Type.Kind == row.Null { // So far it was only the leaf of a template.
+		params[i].Type = p.Type
 	}
 	params[i].Optional = params[i].Optional && p.Optional
 	params[i].Null = params[i].Null && p.Null

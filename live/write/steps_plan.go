@@ -110,6 +110,8 @@ func (w *Write) compileKey(ctx context.Context, p *plan) error {
 			return misdeclared("key lacks %s of the primary key", p.keys[n])
 		case err != nil:
 			return misdeclared("column %s: %v", p.keys[n], err)
+		case from.template != nil:
+			return misdeclared("column %s finds the row, so a parameter must be its whole value", p.keys[n])
 		case from.now != "" || isNew(from.param):
 			return misdeclared("column %s finds the row, so it cannot be %v, which is new each time: for an upsert, name a unique key in on", p.keys[n], v)
 		}

@@ -38,6 +38,8 @@
 //	$now.FORMAT    the same as s, ms, iso, sql, local or date
 //	$$text         the text "$text"
 //
+// These may also be the leaves of an array or an object. An input there must be given.
+//
 // In statements of SQL the same names stand for values, wherever a value may stand. They never
 // become text of the statement.
 //
@@ -63,7 +65,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -435,9 +436,10 @@ const (
 
 // source is where the value of a column comes from.
 type source struct {
-	param   string // the name of a parameter, with $actor. for one of the actor
-	now     string // a format of the current time
-	literal json.RawMessage
+	param    string // the name of a parameter, with $actor. for one of the actor
+	now      string // a format of the current time
+	literal  json.RawMessage
+	template *template
 }
 
 // sourceOf reads a declared value. Only one that is inSteps can refer to an item or to a step.
@@ -470,14 +472,11 @@ func sourceOf(v any, inSteps bool) (source, error) {
 		}
 	}
 	raw, err := json.Marshal(v)
-	if found := inner.FindSubmatch(raw); found != nil {
-		return source{}, fmt.Errorf("%s is inside an array or an object: a parameter must be the whole value", found[1])
+	if err == nil && (raw[0] == '[' || raw[0] == '{') {
+		return sourceOfJSON(raw, inSteps)
 	}
 	return source{literal: raw}, err
 }
-
-// inner is what looks like a parameter within a list or an object.
-var inner = regexp.MustCompile(`"(\$[A-Za-z_][\w.]*|\$actor\.(?:[^"\\]|\\.)+)"[,\]}]`)
 
 // isName reports whether a parameter can have a name.
 func isName(name string) bool {
@@ -502,6 +501,8 @@ func (s source) fromClient() bool { return isInput(s.param) || isMember(s.param)
 // has left it out.
 func (s source) json(in *input) (json.RawMessage, error) {
 	switch {
+	case s.template != nil:
+		return s.template.json(in)
 	case s.param == "":
 		return s.literal, nil
 	case strings.HasPrefix(s.param, actorPrefix):

@@ -623,7 +623,7 @@ func TestAColumnThatIsNotWritableCannotBeDeclared(t *testing.T) {
 			"column secret is not writable": {Entity: "card", Update: map[string]any{"secret": "$secret"}},
 			`has no column "none"`:          {Entity: "card", Update: map[string]any{"none": "$none"}},
 			"column id is the key":          {Entity: "card", Update: map[string]any{"id": "$id"}},
-			"inside an array":               {Entity: "card", Update: map[string]any{"title": []any{map[string]any{"by": "$actor.id"}}}},
+			"not accept an array":           {Entity: "card", Update: map[string]any{"title": []any{map[string]any{"by": "$actor.id"}}}},
 			"column locked":                 {Entity: "card", Update: map[string]any{"locked": "perhaps"}},
 			"sql[1]":                        {SQL: []string{"DELETE FROM cards WHERE id = $id", "DELETE FROM nowhere WHERE id = $id"}},
 		} {

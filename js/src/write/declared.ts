@@ -6,7 +6,8 @@ import type { Columns, RecordId, Tx } from './tx.js'
 /**
  * What a mutation that the server declares does to one record. A value `$name` is that of the
  * input, `$actor.name` an attribute of the user, `$now` the time of the write (`$now.date` and the
- * like in other forms), and `$$` begins a text with `$`. `tidewire types` writes it.
+ * like in other forms), and `$$` begins a text with `$`. The same holds inside arrays and objects.
+ * `tidewire types` writes it.
  */
 export interface DeclaredWrite {
   readonly of: string
@@ -40,7 +41,13 @@ export interface DeclaredStep extends DeclaredWrite {
 
 /** Resolves declared values, except those that the input omits or only the database knows. */
 export function valuesOf(declared: Columns | undefined, tx: Tx, input: Columns, shape: Shape | undefined, user: string | undefined): Columns {
-  const valueOf = (value: unknown) => {
+  const valueOf = (value: unknown): unknown => {
+    if (value && typeof value === 'object') {
+      const parts = Object.entries(value).map(([name, part]) => [name, leafOf(part)] as const)
+      const values = parts.map(([, part]) => part)
+      if (values.includes(undefined)) return undefined
+      return Array.isArray(value) ? values : Object.fromEntries(parts)
+    }
     if (typeof value !== 'string' || !value.startsWith('$')) return value
     if (value.startsWith('$$')) return value.slice(1)
     const [now, form] = value.split('.')
@@ -48,6 +55,11 @@ export function valuesOf(declared: Columns | undefined, tx: Tx, input: Columns, 
     // An anonymous user has no id.
     if (value === '$actor.id') return user === '' ? null : user
     return ((now === '$actor' ? shape?.params : input) ?? {})[value.slice(1)]
+  }
+  // Inside a JSON value, an input that is left out is null.
+  const leafOf = (leaf: unknown) => {
+    const value = valueOf(leaf)
+    return value === undefined && /^\$(item\.)?\w+$/.test(String(leaf)) ? null : value
   }
   return Object.fromEntries(Object.entries(declared ?? {}).map(([column, value]) => [column, valueOf(value)]).filter(([, value]) => value !== undefined))
 }
@@ -69,23 +81,27 @@ export function predict({ of, key, insert, defaults, update }: DeclaredWrite, tx
 // A value that the client gives, and its name.
 const GIVEN = /^\$(?!now$)(\w+)$/
 
-/** Whether a declared value comes from the input. */
-export const isSupplied = (value: unknown): boolean => GIVEN.test(String(value))
+const inputName = (value: unknown) => (typeof value === 'string' ? GIVEN.exec(value)?.[1] : undefined)
+
+/** Whether a declared value, or a part of it, comes from the input. */
+export const isSupplied = (value: unknown): boolean =>
+  value && typeof value === 'object' ? Object.values(value).some(isSupplied) : !!inputName(value)
 
 // What the server sets anew with each write.
 const SET = /^\$(now$|\w+\.)/
 
 /** The input with which the same mutation takes an update back. Undefined if it cannot. */
 export function reverse({ key, update = {} }: DeclaredWrite, input: Columns, before: Columns): Columns | undefined {
-  const given = Object.entries(before).filter(([column]) => !SET.test(String(update[column])))
-  const back = given.map(([column, value]) => [value !== undefined && GIVEN.exec(String(update[column]))?.[1], value] as const)
+  const isSet = (value: unknown) => typeof value === 'string' && SET.test(value)
+  const given = Object.entries(before).filter(([column]) => !isSet(update[column]))
+  const back = given.map(([column, value]) => [value !== undefined && inputName(update[column]), value] as const)
   return back.length && back.every(([name]) => name) ? Object.fromEntries([...key.map((column) => [column, input[column]] as const), ...back]) : undefined
 }
 
 /** The input of a write, with a key for a record that gets its own from the database. */
 export function keyed({ key: [column = '', ...more], insert }: DeclaredWrite, input: Columns): Columns {
   const { [column]: value = `$${column}` } = insert ?? {}
-  const name = String(value).startsWith('$new.') ? column : GIVEN.exec(String(value))?.[1]
+  const name = String(value).startsWith('$new.') ? column : inputName(value)
   return !insert || more.length || !name || input[name] !== undefined ? input : { ...input, [name]: temporary() }
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -150,11 +151,26 @@ func (e *entityType) addInsert(w write.Description, steps []write.StepDescriptio
 		if slices.Equal(w.Key, []string{c.Name}) {
 			generatesKey = generated
 			e.temporary[c.Name] = e.temporary[c.Name] || generated
-		} else if generated || !predictable(text, steps) || strings.HasPrefix(text, "$actor.") && text != "$actor.id" {
+		} else if generated || hasUnknownLeaf(value, steps) {
 			e.unknown[c.Name] = true
 		}
 	}
 	return generatesKey
+}
+
+// hasUnknownLeaf reports whether a client cannot predict a value, or some part of it.
+func hasUnknownLeaf(value any, steps []write.StepDescription) bool {
+	isUnknown := func(part any) bool { return hasUnknownLeaf(part, steps) }
+	switch value := value.(type) {
+	case []any:
+		return slices.ContainsFunc(value, isUnknown)
+	case map[string]any:
+		return slices.ContainsFunc(slices.Collect(maps.Values(value)), isUnknown)
+	case string:
+		isClaim := strings.HasPrefix(value, "$actor.") && value != "$actor.id"
+		return isClaim || strings.HasPrefix(value, "$new.") || !predictable(value, steps)
+	}
+	return false
 }
 
 // predictable reports whether a client knows a value in advance. Of an earlier step's row, it can
