@@ -146,7 +146,7 @@ entities: []
 #    update: owner = $actor.id # replaces write for updates
 #    update_check: lane <> 'done' # replaces update for the row after an update
 #    delete: $actor.role = 'admin'
-#    strict: false # true locks the memberships that allow a write
+#    strict: true # locks the memberships that allow a write
 #    row_security: false   # apply PostgreSQL's policies and grants
 #    evaluate_policies: false # true never translates them
 #    every: 1m # the longest delay of a rule with $now whose times are unknown

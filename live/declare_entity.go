@@ -54,8 +54,11 @@ type Entity struct {
 	UpdateCheck string
 	// Strict locks the inner rows that allow a write until it commits, so that no write commits
 	// after a revocation. In PostgreSQL this needs the UPDATE privilege on the inner tables. Writes
-	// whose rules have NOT EXISTS, NOT IN, a scalar subquery or a set run one at a time.
+	// whose rules have NOT EXISTS, NOT IN, an aggregate or a set run one at a time. A write that
+	// changes rows which its own rules read is strict even if this is false.
 	Strict bool
+	// NeverStrict lets such writes run without locks, so that two at once can both pass a rule.
+	NeverStrict bool
 	// Every bounds how late access ends or begins where neither a change nor a time in a known row
 	// announces it. It applies to all queries and row guards that rest on the entity, and is at
 	// least a second. Zero means a minute, or five seconds for policies that read a table which the
@@ -123,6 +126,9 @@ func (d *declarations) declareEntity(en Entity) error {
 	}
 	if en.EvaluatePolicies && !en.RowSecurity {
 		return refuse("evaluate_policies needs row_security: true")
+	}
+	if en.Strict && en.NeverStrict {
+		return refuse("it has both Strict and NeverStrict: remove one")
 	}
 	if en.Every != 0 && en.Every < time.Second {
 		return refuse("every is %v, but must be at least 1s", en.Every)

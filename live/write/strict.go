@@ -13,7 +13,7 @@ import (
 
 // Two writes at once can both pass a rule that each of them breaks for the other: two owners remove
 // each other, or two users book the last seat. So a write that changes what its own rule reads is
-// strict, whether or not its entity says so. Other writes take no lock for their rules.
+// strict, unless its entity forbids that. Other writes take no lock for their rules.
 
 // strictness is what a write does to keep its rules true until it commits.
 type strictness uint8
@@ -38,7 +38,7 @@ func (p *plan) innerReads() (reads []query.InnerRead) {
 
 // strictnessOf returns what a plan with compiled rules needs. SQLite has one writer anyway.
 func (w *Write) strictnessOf(p *plan) strictness {
-	if p.dialect().OneWriter {
+	if p.dialect().OneWriter || w.entity.NeverStrict {
 		return lax
 	}
 	needed := lax

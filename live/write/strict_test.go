@@ -57,6 +57,7 @@ func TestWriteIsStrictIfItChangesWhatItsRuleReads(t *testing.T) {
 		{live.Entity{Write: "NOT EXISTS (SELECT 1 FROM crew c WHERE c.id = crew.id)"}, "----"},
 		{live.Entity{Write: "org IN (SELECT id FROM orgs)", Strict: true}, "LLLL"},
 		{live.Entity{Write: banned, Strict: true}, "TTTT"},
+		{live.Entity{Write: "owns(org)", NeverStrict: true}, "----"},
 	} {
 		got := ""
 		for _, def := range writes {

@@ -12,8 +12,8 @@ type WriteForms struct {
 	// NoTransactionLocks means that no lock on a name ends with the transaction, so that SQL alone
 	// cannot make writes take turns.
 	NoTransactionLocks bool
-	// GrantForLock selects the GRANT that the role lacks to lock rows of the table $1, if any. It is
-	// empty where SELECT suffices.
+	// GrantForLock selects the GRANT that the role lacks to lock rows of the table $1, if any.
+	// It is empty where SELECT suffices.
 	GrantForLock string
 	// ReferencesLock means that the insert of a row keeps its parent from being updated.
 	ReferencesLock bool

@@ -172,7 +172,7 @@ type Entity struct {
 	Insert   string   `koanf:"insert" yaml:"insert,omitempty"`
 	Update   string   `koanf:"update" yaml:"update,omitempty"`
 	Delete   string   `koanf:"delete" yaml:"delete,omitempty"`
-	Strict   bool     `koanf:"strict" yaml:"strict,omitempty"`
+	Strict   *bool    `koanf:"strict" yaml:"strict,omitempty"`
 
 	UpdateCheck      string `koanf:"update_check" yaml:"update_check,omitempty"`
 	RowSecurity      bool   `koanf:"row_security" yaml:"row_security,omitempty"`

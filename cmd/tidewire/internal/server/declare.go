@@ -194,7 +194,12 @@ func declareAll(
 			continue // the entity was refused, not the mutation
 		}
 		declared := DeclaredMutation{Mutation: m}
-		if err := d.declareMutation(ctx, env, node, db, catalog, &declared, caller); err != nil {
+		err := d.declareMutation(ctx, env, node, db, catalog, &declared, caller)
+		// Only a server needs the privileges. Other commands may run under a role that only reads.
+		if err == nil && keep == nil && declared.Write != nil {
+			err = MarkOutage(db, exposure.ResponderOf(declared.Write).CheckLocks(ctx))
+		}
+		if err != nil {
 			refuse(err, "mutations", i, m.Name)
 			continue
 		}
@@ -288,7 +293,9 @@ func reason(err error, name string) string {
 // entityOf returns an entity without what depends on its table: its columns and its policy.
 func entityOf(e config.Entity) tidewire.Entity {
 	entity := tidewire.Entity{Name: e.Name, From: e.From, Visible: e.Visible, Writable: config.NoneIsNil(e.Writable), Write: e.Write, SkipDropped: len(e.Hide) > 0}
-	entity.Insert, entity.Update, entity.Delete, entity.Strict = e.Insert, e.Update, e.Delete, e.Strict
+	entity.Insert, entity.Update, entity.Delete = e.Insert, e.Update, e.Delete
+	entity.Strict = e.Strict != nil && *e.Strict
+	entity.NeverStrict = e.Strict != nil && !*e.Strict
 	entity.UpdateCheck = e.UpdateCheck
 	entity.RowSecurity, entity.ImportedPolicies = e.RowSecurity, e.ImportedPolicies
 	entity.Unfiltered = e.Unfiltered
