@@ -215,7 +215,7 @@ mutations: []
 #    guard: authenticated
 #    require: $card IN VISIBLE card # no rule applies to sql by itself
 #    sql: ["INSERT INTO likes (card, member) VALUES ($card, $actor.id) ON CONFLICT DO NOTHING"]
-#  - {name: invite, sql: ["INSERT INTO invites (email) VALUES ($email) RETURNING *"], withhold_rows: true, guard: public}
+#  - {name: invite, sql: ["INSERT INTO invites (email) VALUES ($email) RETURNING *"], withhold_rows: true, reveal_rows: false, guard: public}
 #  - {name: checkout, call: /checkout, guard: public} # the application does it
 
 # The application's backend, for mutations with call.

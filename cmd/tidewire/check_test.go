@@ -16,7 +16,7 @@ database: postgres://`+host+`/db
 auth: {jwt: {jwks_url: "http://`+host+`", audience: app}}
 streams: {channels: "sqlite:`+store+`"}
 backend_keys: [{name: a, key_env: KEY_A}, {name: b, key: "${KEY_B}"}]
-entities: [{name: e, from: t, visible: member(id)}]`))
+entities: [{name: e, from: t, visible: owner = $actor.id}]`))
 	wantInText(t, out, "is valid", "KEY_A, KEY_B")
 	select {
 	case <-reached:
@@ -31,11 +31,11 @@ entities: [{name: e, from: t, visible: member(id)}]`))
 func TestCheckFindsMistakes(t *testing.T) {
 	t.Parallel()
 	for yaml, want := range map[string]string{
-		"entities: [{name: e, from: t, visible: a = = 1}]":                "visible at 5",
-		"entities: [{name: e, from: t, visble: a}]":                       "did you mean",
-		"queries: [{name: q, from: t, guard: actor.idd == 1}]":            "guard",
-		"mutations: [{name: m, entity: e, delete: true, guard: public}]":  `no entity "e"`,
-		"env_file: " + file(t, ".env", "not a variable!\nSECRET=hunter2"): "NAME=value",
+		"entities: [{name: e, from: t, visible: a = = 1}]":                 "visible at 5",
+		"entities: [{name: e, from: t, visble: a}]":                        "did you mean",
+		"queries: [{name: q, from: t, visible: a, guard: actor.idd == 1}]": "guard",
+		"mutations: [{name: m, entity: e, delete: true, guard: public}]":   `no entity "e"`,
+		"env_file: " + file(t, ".env", "not a variable!\nSECRET=hunter2"):  "NAME=value",
 	} {
 		_, _, err := tw(t, nil, "check", "-c", writeConfig(t, yaml))
 		if wantConfigError(t, err, want); strings.Contains(sprint(err), "hunter2") {

@@ -70,7 +70,7 @@ queries:
   - {name: visible, from: things, visible: n = $actor.uid, guard: public}
   - {name: text, from: things, visible: t = $actor.uid, guard: public}
   - {name: policy, from: things, policy: row.n == actor.claims.uid, guard: public}
-  - {name: guarded, from: things, guard: 'actor.claims.uid == 9007199254740993'}
+  - {name: guarded, from: things, visible: "TRUE", guard: 'actor.claims.uid == 9007199254740993'}
 `, nil)
 	check := func(name, credential string, claims map[string]any, id, n string) {
 		t.Helper()

@@ -135,7 +135,7 @@ func TestDoctorKeepsAReferenceFromMatchingAnotherSpelling(t *testing.T) {
 		a := newCollatedApp(t, key)
 		a.sql(`CREATE TABLE notes (id INTEGER PRIMARY KEY, page text COLLATE NOCASE REFERENCES pages, body text);
 			INSERT INTO pages VALUES ('ann', 'a'); INSERT INTO notes VALUES (1, 'a', 'exact'), (2, 'A', 'misspelled')`)
-		a.yaml = strings.Replace(a.yaml, "from: pages}", "from: pages, visible: owner = $actor.id}, {name: note, from: notes, visible: page IN VISIBLE page}", 1)
+		a.yaml = strings.Replace(a.yaml, "from: pages, visible: 'TRUE'}", "from: pages, visible: owner = $actor.id}, {name: note, from: notes, visible: page IN VISIBLE page}", 1)
 		a.yaml += "auth: {jwt: {secret: " + jwtSecret + "}}\nqueries: [{name: notes, entity: note, guard: authenticated}]\n"
 		s := reloadable{running: serve(t, a.yaml, nil)}
 		s.awaitResponse("/v1/findings", "REFERENCE_COLLATION")

@@ -17,37 +17,19 @@ func wantNotInText(t *testing.T, text string, parts ...string) {
 	}
 }
 
-// Each leak fails the strict commands that can see it, and is logged. The hint fails nothing.
-func TestPlainLeaksAreNamed(t *testing.T) {
-	const ddl = `CREATE TABLE boards (id integer PRIMARY KEY, owner text); CREATE TABLE lists (id integer PRIMARY KEY);
-		CREATE TABLE cards (id integer PRIMARY KEY, list_id integer REFERENCES lists, owner text);
-		CREATE VIEW my_boards AS SELECT id FROM boards`
-	const declarations = `
-entities: [{name: board, from: boards, visible: owner = $actor.id}, {name: card, from: cards, %s}]
-queries: [{name: q, guard: authenticated, %s}, {name: mine, guard: authenticated, sql: SELECT id FROM my_boards}]`
+func TestRuleThatIgnoresTheActorGetsOnlyAHint(t *testing.T) {
+	t.Parallel()
+	yaml := newWriteBed(t, "sqlite", "CREATE TABLE cards (id integer PRIMARY KEY, gone integer)").config + `
+entities: [{name: card, from: cards, visible: gone IS NULL}]
+queries: [{name: q, guard: authenticated, entity: card}]`
 	fewFiles := env{"TIDEWIRE_LIMITS_CONNECTIONS": "10", "TIDEWIRE_HTTP_CONNECTIONS": "10"}
-	onEachEngine(t, func(t *testing.T, engine string) {
-		base := newWriteBed(t, engine, ddl).config
-		for _, c := range []struct{ rule, source, code, failing string }{
-			{"", "entity: card", "TABLE_WITHOUT_RULE", "check doctor"},
-			{"", "sql: SELECT id FROM lists", "TABLE_WITHOUT_RULE", "doctor"},
-			{"visible: list_id IN VISIBLE board", "entity: card", "RULE_WRONG_TABLE", "doctor"},
-			{"visible: owner = $actor.id AND id = 1 OR id = 2", "entity: card", "RULE_WITHOUT_PARENTHESES", "check doctor"},
-			{"visible: list_id IS NULL", "entity: card", "RULE_IGNORES_ACTOR", ""},
-		} {
-			yaml := base + fmt.Sprintf(declarations, c.rule, c.source)
-			for _, command := range []string{"check", "doctor"} {
-				out, _, err := tw(t, fewFiles, command, "--strict", "-c", writeConfig(t, yaml))
-				fails := strings.Contains(c.failing, command)
-				if (err != nil) != fails || strings.Contains(out, c.code) != (fails || c.failing == "") {
-					t.Errorf("%s of %+v: %v\n%s", command, c, err, out)
-				}
-			}
-			if engine == "sqlite" {
-				serve(t, yaml, nil).logWith(c.code, 1)
-			}
+	for _, command := range []string{"check", "doctor"} {
+		out, _, err := tw(t, fewFiles, command, "--strict", "-c", writeConfig(t, yaml))
+		if err != nil || !strings.Contains(out, "RULE_IGNORES_ACTOR") {
+			t.Errorf("%s: %v\n%s", command, err, out)
 		}
-	})
+	}
+	serve(t, yaml, nil).logWith("RULE_IGNORES_ACTOR", 1)
 }
 
 func TestUniqueIndexBoundsARule(t *testing.T) {

@@ -53,7 +53,7 @@ func TestReusableKeyGetsOneFinding(t *testing.T) {
 		if engine == "sqlite" {
 			ddl = strings.NewReplacer("serial", "integer", "bytea", "blob").Replace(ddl)
 		}
-		out := mustRun(t, "doctor", "-c", writeConfig(t, newWriteBed(t, engine, ddl).config+`
+		out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, newWriteBed(t, engine, ddl).config+`
 entities: [{name: page, from: pages, visible: owner = $actor.id}]
 documents: [{pattern: 'page.{id}', guard: authenticated, row: {entity: page}, updates: edits}]`))
 		if n := strings.Count(out, "code: KEY_REUSED") + strings.Count(out, "code: ROW_WITHOUT_CREATION_TIME"); n != 1 {
@@ -81,6 +81,7 @@ entities:
   - {name: task, from: tasks, visible: page IN VISIBLE page}
   - name: wide
     from: tasks
+    accept: SUBQUERY_UNFILTERED
     visible: id IN (SELECT t.id FROM tasks t JOIN members m ON m.org_id = t.org_id WHERE m.role = 'owner')
 queries:
   - {name: newest, entity: task, where: org_id = $org, order: id, limit: 50, guard: authenticated}

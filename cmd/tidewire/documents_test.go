@@ -13,14 +13,14 @@ const documentTables = `CREATE TABLE pages (id INTEGER PRIMARY KEY AUTOINCREMENT
 // documentConfig declares a document for each pattern, which more keys may follow.
 func documentConfig(database string, patterns ...string) string {
 	yaml := "database: " + database + "\nstreams: {objects: memory}\nbackend_keys: [{name: root, role: admin, key: " + reloadKey + "}]\n"
-	yaml += "entities: [{name: page, from: pages}]\ndocuments:\n"
+	yaml += "entities: [{name: page, from: pages, visible: 'TRUE'}]\ndocuments:\n"
 	for _, pattern := range patterns {
 		yaml += "  - {guard: authenticated, row: {entity: page}, updates: edits, pattern: " + pattern + "}\n"
 	}
 	return yaml
 }
 
-func TestOnlyServeAcceptsSeveralNamesForOneDocument(t *testing.T) {
+func TestSeveralNamesForOneDocumentAreRefused(t *testing.T) {
 	t.Parallel()
 	for want, patterns := range map[string][]string{
 		"the table edits also stores":      {"'page.{id}'", "'comments.{id}'"},
@@ -28,27 +28,25 @@ func TestOnlyServeAcceptsSeveralNamesForOneDocument(t *testing.T) {
 	} {
 		path, _ := sqliteFile(t, documentTables)
 		yaml := documentConfig("sqlite:"+path, patterns...)
-		for _, command := range []string{"check", "doctor", "dev"} {
+		for _, command := range []string{"check", "doctor", "dev", "serve"} {
+			if command == "check" && len(patterns) == 1 { // Only the database has the key.
+				continue
+			}
 			out, _, err := tw(t, nil, command, "-c", writeConfig(t, "addr: 127.0.0.1:0\n"+yaml))
 			if err == nil {
 				t.Errorf("%s accepts %v", command, patterns)
 			}
 			wantInText(t, fmt.Sprint(out, err), want, "keeps all that is stored")
 		}
-		s := serve(t, yaml, nil)
+		s := serve(t, strings.ReplaceAll(yaml, "{guard:", "{accept: DOCUMENT_SHARED, guard:"), nil)
 		_, findings := callAPI(t, "GET", s.url+"/v1/findings", reloadKey, "", "")
 		wantInText(t, findings, "DOCUMENT_SHARED", want)
 	}
 }
 
-func TestCheckWarnsOfPlaceholdersThatItCannotJudge(t *testing.T) {
+func TestCheckComparesColumnsWithPlaceholders(t *testing.T) {
 	t.Parallel()
-	unknown := writeConfig(t, documentConfig("${DATABASE_URL}", "'page.{id}.{part}'"))
-	wantInText(t, mustRun(t, "check", "-c", unknown), "warn ", "list {id}, {part} in row.key", "is valid")
-	if _, _, err := tw(t, nil, "check", "--strict", "-c", unknown); err == nil {
-		t.Error("check --strict accepts a pattern that it cannot judge")
-	}
-	mustRun(t, "check", "--strict", "-c", writeConfig(t, documentConfig("${DATABASE_URL}", "'page.{id}.{part}', columns: {part: part}")))
+	mustRun(t, "check", "-c", writeConfig(t, documentConfig("${DATABASE_URL}", "'page.{id}.{part}', columns: {part: part}")))
 	_, _, err := tw(t, nil, "check", "-c", writeConfig(t, documentConfig("${DATABASE_URL}", "'page.{id}', columns: {part: part}")))
 	wantInText(t, fmt.Sprint(err), "not in the pattern")
 }

@@ -19,26 +19,17 @@ const mistakenSchema = `CREATE TABLE members (id text NOT NULL PRIMARY KEY, team
 	INSERT INTO staff VALUES ('a', 1, 1, '', 1803902400)`
 
 const mistakenDeclarations = `entities:
-  - {name: member, from: members, visible: user_id = $actor.id, writable: [team_id]}
   - name: person
     from: staff
     hide: [salary]
     visible: ends > $now.ms AND team_id IN (SELECT team_id FROM members WHERE user_id = $actor.id)
-  - {name: page, from: pages}
-sets:
-  - {name: employed, sql: SELECT team_id FROM staff}
+  - {name: page, from: pages, visible: "TRUE"}
 queries:
-  - {name: vacant, entity: page, visible: id NOT IN SET employed, every: 1m, guard: public}
-  - {name: richer, entity: person, where: salary > $least, guard: public}
   - {name: paid, entity: person, where: salary = $amount, guard: public}
   - {name: recent, entity: page, where: id > $now, guard: public}
-durable_streams:
-  - {pattern: 'file.{id}', guard: public, row: {entity: person}}
 documents:
-  - {pattern: 'page.{id}', guard: public, row: {entity: page, write: id IN WRITABLE page}, updates: edits}
+  - {pattern: 'page.{id}', guard: public, row: {entity: page, write: "TRUE"}, updates: edits}
 mutations:
-  - {name: join, entity: member, insert: {id: $id, team_id: $team, user_id: $actor.id}, guard: public}
-  - {name: fire, sql: ["DELETE FROM staff WHERE id = $id RETURNING *"], guard: public}
   - {name: stamp, entity: person, update: {note: now(), ends: $now}, guard: public}
 `
 
@@ -50,17 +41,10 @@ type mistake struct {
 }
 
 var mistakes = []mistake{
-	{code: "ACCESS_ESCALATION", subject: "join", inFile: true},
-	{code: "MUTATION_WITHOUT_RULE", subject: "fire", inFile: true},
-	{code: "DENY_LIST_FILTERED", subject: "employed", inFile: true},
-	{code: "HIDDEN_DATA_LEAK", subject: "richer", inFile: true},
 	{code: "HIDDEN_DATA_PROBE", subject: "paid", inFile: true},
-	{code: "ROW_GUARD_WITHOUT_RULE", subject: "page.{id}", inFile: true},
-	{code: "WRITABLE_WITHOUT_RULE", subject: "page.{id}", inFile: true},
 	{code: "QUERY_CLIENT_CLOCK", subject: "recent"},
 	{code: "DOCUMENT_WITHOUT_INDEX", subject: "page.{id}"},
 	{code: "MUTATION_RISK", subject: "stamp"},
-	{code: "ROW_WITHOUT_CREATION_TIME", subject: "file.{id}", only: "postgres"},
 	{code: "KEY_REUSED", subject: "page.{id}", only: "sqlite"},
 	{code: "RULE_TIME_FORMAT", subject: "staff.ends", only: "sqlite"},
 	{code: "MUTATION_TIME_FORMAT", subject: "stamp", only: "sqlite"},
@@ -140,7 +124,7 @@ func TestEveryOutputShowsTheSameFindings(t *testing.T) {
 
 			s.edit(mistakenDeclarations, "typo: true")
 			callAPI(t, "POST", s.url+"/v1/config/reload", reloadKey, "", "")
-			s.want(viewKey, "GET /v1/findings", http.StatusOK, "CONFIG_REJECTED", "ACCESS_ESCALATION", "DOCUMENT_WITHOUT_INDEX")
+			s.want(viewKey, "GET /v1/findings", http.StatusOK, "CONFIG_REJECTED", "HIDDEN_DATA_PROBE", "DOCUMENT_WITHOUT_INDEX")
 			s.edit(mistakenDeclarations, "")
 			s.want(reloadKey, "POST /v1/config/reload", http.StatusOK)
 			s.awaitResponse("/v1/findings", `"items":[]`)

@@ -56,7 +56,7 @@ var clockMembers = regexp.MustCompile(`,?"(now|retry\w*)":\d+`)
 var ruleForms = []struct{ name, yaml string }{
 	{"plain", "visible: org = $actor.org"},
 	{"subquery", "visible: org IN (SELECT org FROM staff WHERE who = $actor.id)"},
-	{"policy", "policy: row.org == actor.claims.org"},
+	{"policy", `policy: row.org == actor.claims.org, write: "TRUE"`},
 	{"write", "write: org = $actor.org"},
 	{"operation", "insert: org = $actor.org, update: org = $actor.org, delete: org = $actor.org"},
 	{"inherited", "visible: org IN VISIBLE org"},

@@ -10,8 +10,8 @@ func TestAnUnusualSpellingOpensNoDeniedQuery(t *testing.T) {
 	path, _ := sqliteFile(t, "CREATE TABLE cards (id integer PRIMARY KEY, team integer)")
 	s := serve(t, "auth: {anonymous: true}\nstreams: {objects: memory}\ndatabase: sqlite:"+path+`
 queries:
-- {name: denying, from: cards, where: team = $team, guard: '!string(input.team).matches("^3$")'}
-- {name: padded, from: cards, where: team = $team, guard: 'input.team == "03"'}`, nil)
+- {name: denying, from: cards, visible: "TRUE", where: team = $team, guard: '!string(input.team).matches("^3$")'}
+- {name: padded, from: cards, visible: "TRUE", where: team = $team, guard: 'input.team == "03"'}`, nil)
 	for _, c := range []struct {
 		query, team string
 		want        int

@@ -43,11 +43,11 @@ func TestWrongGuardsAreNamedWithTheirPlace(t *testing.T) {
 func TestGuardsAreAskedAboutTheirActions(t *testing.T) {
 	t.Parallel()
 	for yaml, want := range map[string]string{
-		"objects: [{pattern: a, guard: 'action == \"presence\"'}]":                                     `"presence" is not an action here: want subscribe publish`,
-		"database: sqlite:a\nqueries: [{name: q, from: t, guard: 'action == \"subscribe\"'}]":          `"subscribe" is not an action here: want query`,
-		"database: sqlite:a\nqueries: [{name: q, from: t, guard: readonly}]":                           `want public or an expression`,
-		"database: sqlite:a\nqueries: [{name: q, from: t, guard: 'channel == \"p\"'}]":                 `"p": the pattern matches no such name`,
-		"channels: [{pattern: 'a.{b}', guard: 'channel == \"a.c\" || params.b == \"c\"'}, {guard: x}]": "channels[1]: pattern is missing",
+		"objects: [{pattern: a, guard: 'action == \"presence\"'}]":                                        `"presence" is not an action here: want subscribe publish`,
+		"database: sqlite:a\nqueries: [{name: q, from: t, visible: a, guard: 'action == \"subscribe\"'}]": `"subscribe" is not an action here: want query`,
+		"database: sqlite:a\nqueries: [{name: q, from: t, visible: a, guard: readonly}]":                  `want public or an expression`,
+		"database: sqlite:a\nqueries: [{name: q, from: t, visible: a, guard: 'channel == \"p\"'}]":        `"p": the pattern matches no such name`,
+		"channels: [{pattern: 'a.{b}', guard: 'channel == \"a.c\" || params.b == \"c\"'}, {guard: x}]":    "channels[1]: pattern is missing",
 	} {
 		_, _, err := tw(t, nil, "serve", "--print-config", "-c", writeConfig(t, yaml))
 		wantConfigError(t, err, want)

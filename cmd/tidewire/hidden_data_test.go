@@ -42,7 +42,7 @@ entities:
     strict: true
   - {name: file, from: files, visible: project_id IN SET mine, writable: [project_id, code]}
   - {name: card, from: cards, visible: "(meta->>'n')::int < 9 AND org = $actor.org", write: "(meta->>'n')::int < 8", hide: [secret], writable: [org, code]}
-  - {name: note, from: notes, policy: row.org == actor.claims.org, hide: [secret], writable: [org, code]}
+  - {name: note, from: notes, policy: row.org == actor.claims.org, write: "TRUE", hide: [secret], writable: [org, code]}
 queries:
   - {name: filtered, entity: task, where: id <> $step AND (project_id = $project OR score > $n), order: code, guard: public}
   - {name: top, entity: task, where: id <> $step AND score >= $n, order: score DESC, limit: 3, guard: public}

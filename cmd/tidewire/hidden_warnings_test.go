@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-func TestStrictCheckFailsOnlyForAdviceThatIsALeak(t *testing.T) {
+func TestCheckFailsOnlyForAdviceThatIsALeak(t *testing.T) {
 	t.Parallel()
 	for where, fails := range map[string]bool{"salary > $n": true, "salary = $n": false} {
-		out, _, err := tw(t, nil, "check", "--strict", "-c", writeConfig(t, `database: sqlite:app.db
+		out, _, err := tw(t, nil, "check", "-c", writeConfig(t, `database: sqlite:app.db
 entities: [{name: person, from: staff, hide: [salary]}]
 queries: [{name: people, entity: person, where: `+where+`, guard: public}]`))
-		wantInText(t, out, `query "people": clients can probe the hidden column staff.salary`)
+		wantInText(t, out+sprint(err), `"people": clients can probe the hidden column staff.salary`)
 		if (err != nil) != fails {
-			t.Errorf("%s: check --strict = %v, want failure %v", where, err, fails)
+			t.Errorf("%s: check = %v, want failure %v", where, err, fails)
 		}
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 // Ann is a plain member of organization 1. Everything with the id 2 belongs to Bob.
@@ -91,38 +89,14 @@ func TestInitSuggestionsIsolateTenants(t *testing.T) {
 			t.Errorf("the suggestions cause warnings:\n%s", out)
 		}
 		careless := regexp.MustCompile(`(?m)^    write: .*`).ReplaceAllString(opened, `    write: "TRUE"`)
-		wantInText(t, mustRun(t, "check", "-c", writeConfig(t, careless)), `"createTask": clients can point parent_id`)
+		_, _, err := tw(t, nil, "check", "-c", writeConfig(t, careless))
+		wantConfigError(t, err, `"createTask": clients can point parent_id`)
 
 		named, _ := initProject(t, "--database", url, "--tables", "sessions,tasks")
 		wantInText(t, fileText(named), "from: sessions", "clients must not set the required project_id")
 		if strings.Contains(fileText(named), "createSession") {
 			t.Error("a table of credentials has mutations")
 		}
-	})
-}
-
-func TestCheckDoctorAndDevWarnOfWritableMemberships(t *testing.T) {
-	withEachDatabase(t, tenantSchema, func(t *testing.T, url string, _ func(string)) {
-		yaml := fmt.Sprintf(`
-database: %q
-auth: {anonymous: true}
-entities:
-  - {name: project, from: projects, visible: organization_id IN (SELECT organization_id FROM memberships WHERE user_id = $actor.id)}
-  - {name: membership, from: memberships, visible: user_id = $actor.id, write: "TRUE"}
-mutations:
-  - {name: join, entity: membership, guard: authenticated, insert: {user_id: $actor.id, organization_id: $id}}
-`, orPanic(databaseURL(url)))
-		const want = `mutation "join": clients can set any organization_id in memberships, which entity "project" reads`
-		config := writeConfig(t, yaml)
-		wantInText(t, mustRun(t, "check", "-c", config), want)
-		wantInText(t, mustRun(t, "doctor", "-c", config), want)
-		if _, _, err := tw(t, nil, "check", "--strict", "-c", config); exitCode(err) != 1 {
-			t.Errorf("check --strict = %v, want exit code 1", err)
-		}
-		d := startDev(t, yaml)
-		testenv.Eventually(t, "a warning", func() bool { return strings.Contains(d.stdout.String(), want) })
-		d.write(t, strings.Replace(yaml, "name: join", "name: enter", 1))
-		testenv.Eventually(t, "a warning after a reload", func() bool { return strings.Contains(d.stdout.String(), `mutation "enter"`) })
 	})
 }
 

@@ -29,7 +29,7 @@ func TestInitOffersViews(t *testing.T) {
 	wantInText(t, mustRun(t, "doctor", "--verbose", "-c", config), `ok    query "names"`, `ok    query "myHomeCount"`)
 	wantInText(t, mustRun(t, "types", "-c", config), "export const names = /* @__PURE__ */ defineQuery", "export const myHomeCount = /* @__PURE__ */ defineQuery")
 
-	s := serveProject(t, config, `&guard "false"`, "&guard authenticated", "# - {name: everybody", "- {name: everybody")
+	s := serveProject(t, config, `&guard "false"`, "&guard authenticated", "# - {name: everybody", "- {unfiltered: true, name: everybody")
 	ann := token(t, userUUID(1), nil)
 	if rows, err := queryOnce(t, s, "names", ann); !strings.Contains(rows, "Ann") || strings.Contains(rows, "Bob") || strings.Contains(rows, "classified") {
 		t.Errorf("names = %s, %v, want only Ann, without the secret", rows, err)

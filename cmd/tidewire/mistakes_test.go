@@ -14,6 +14,7 @@ const correctNotes = `entities:
     from: notes
     visible: org = $actor.org
     writable: [title]
+    write: "TRUE"
 queries:
   - name: notes
     entity: note
@@ -41,10 +42,10 @@ var ordinaryMistakes = []struct {
 	{3, "table: notes", "unknown key", "did you mean entities[0].from?"},
 	{3, "from: note", "no such table", "its migration has run"},
 
-	{4, "visible: org = $actor.claims.org", `entity "note": $actor.claims.NAME reads`, "write a claim as $actor.NAME"},
-	{4, "visible: owner = '$actor.id'", `entity "note": '$actor.id' is text`, "remove the quotes"},
-	{4, "visible: org = $actor.org AND title = NULL", `entity "note": a comparison with NULL`, "IS NULL"},
-	{4, "visible: owner = $actor.id || done", `entity "note": in SQL,`, "AND and OR"},
+	{4, "visible: org = $actor.claims.org", `"note": $actor.claims.NAME reads`, "write a claim as $actor.NAME"},
+	{4, "visible: owner = '$actor.id'", `"note": '$actor.id' is text`, "remove the quotes"},
+	{4, "visible: org = $actor.org AND title = NULL", `"note": a comparison with NULL`, "IS NULL"},
+	{4, "visible: owner = $actor.id || done", `"note": in SQL,`, "AND and OR"},
 	{4, "visible: owner = $user", "cannot read the input $user", "use $actor.id"},
 	{4, "visible: owner == $actor.id", "takes SQL", "a single ="},
 	{4, "visible: owner = actor.id", `no table or alias "actor"`, "as $actor.id"},
@@ -60,38 +61,38 @@ var ordinaryMistakes = []struct {
 	{4, "visible: (done OR org = $actor.org", "expected )", "close the parenthesis"},
 	{4, "visible: ownr = $actor.id", `no column "ownr"`, "check its spelling"},
 
-	{8, "entity: notes", `no entity "notes"`, "declared under entities"},
-	{9, "guard: org = $actor.org", "CEL, not SQL", "belongs in visible"},
-	{9, "guard: actor.id != '' AND true", "CEL, not SQL", "join with &&"},
-	{9, "guard: actor.id === 'a'", "Syntax error", "compares with =="},
-	{9, "guard: actor.role == 'admin'", "undefined field", "actor.claims.NAME"},
-	{9, "guard: actor.claims.role == admin", "undeclared reference", "text needs quotes"},
-	{9, "guard: actor.claims.roles.includes('a')", "undeclared reference", "test a list with in"},
-	{9, "guard: row.owner == actor.id", "sees no rows", "into visible"},
-	{9, "guard: user.id != ''", "undeclared reference", "the user is actor"},
-	{9, "guard: private", "undeclared reference", "public, authenticated, app"},
+	{9, "entity: notes", `no entity "notes"`, "declared under entities"},
+	{10, "guard: org = $actor.org", "CEL, not SQL", "belongs in visible"},
+	{10, "guard: actor.id != '' AND true", "CEL, not SQL", "join with &&"},
+	{10, "guard: actor.id === 'a'", "Syntax error", "compares with =="},
+	{10, "guard: actor.role == 'admin'", "undefined field", "actor.claims.NAME"},
+	{10, "guard: actor.claims.role == admin", "undeclared reference", "text needs quotes"},
+	{10, "guard: actor.claims.roles.includes('a')", "undeclared reference", "test a list with in"},
+	{10, "guard: row.owner == actor.id", "sees no rows", "into visible"},
+	{10, "guard: user.id != ''", "undeclared reference", "the user is actor"},
+	{10, "guard: private", "undeclared reference", "public, authenticated, app"},
 
-	{10, "order_by: id", "unknown key", "did you mean queries[0].order?"},
-	{10, "order: ORDER BY id", `not "BY"`, "without ORDER BY"},
-	{10, "order: [title, id]", "is a list", "created_at DESC, id"},
-	{10, "limit: $n", "not a whole number", "declare page"},
-	{10, "page: 20", "want a mapping", "as in {size: 20}"},
-	{10, "columns: id, title", "no column", "in brackets"},
-	{10, "where: {done: true}", "is a mapping", "a SQL condition"},
-	{10, "where: title LIKE %$q%", `not "%"`, "contains(title, $q)"},
-	{10, "where: title LIKE '%$q%'", `query "notes": '%$q%' is text`, "contains(title, $q)"},
-	{10, "where: title = 'a: b'", "not YAML", "in quotes"},
-	{10, "include: [comments]", "is a list", "name each include"},
-	{10, "policy: owner = $actor.id", "CEL, not SQL", "belongs in visible"},
-	{11, braces + "order: title DESC, id}", "ends a value at a comma", "in double quotes"},
-	{11, braces + "where: title IN ('x', 'y')}", "ends a value at a comma", "in double quotes"},
+	{11, "order_by: id", "unknown key", "did you mean queries[0].order?"},
+	{11, "order: ORDER BY id", `not "BY"`, "without ORDER BY"},
+	{11, "order: [title, id]", "is a list", "created_at DESC, id"},
+	{11, "limit: $n", "not a whole number", "declare page"},
+	{11, "page: 20", "want a mapping", "as in {size: 20}"},
+	{11, "columns: id, title", "no column", "in brackets"},
+	{11, "where: {done: true}", "is a mapping", "a SQL condition"},
+	{11, "where: title LIKE %$q%", `not "%"`, "contains(title, $q)"},
+	{11, "where: title LIKE '%$q%'", `query "notes": '%$q%' is text`, "contains(title, $q)"},
+	{11, "where: title = 'a: b'", "not YAML", "in quotes"},
+	{11, "include: [comments]", "is a list", "name each include"},
+	{11, "policy: owner = $actor.id", "CEL, not SQL", "belongs in visible"},
+	{12, braces + "order: title DESC, id}", "ends a value at a comma", "in double quotes"},
+	{12, braces + "where: title IN ('x', 'y')}", "ends a value at a comma", "in double quotes"},
 
-	{16, "update: {title: lower($title)}", `mutation "edit": column title gets the literal text`, "use sql"},
-	{16, "update: {title: Copy of $title}", `mutation "edit": column title gets the literal text`, "as an input"},
-	{16, `update: {title: "'done'"}`, `mutation "edit": column title gets the literal text`, "remove them"},
-	{16, "update: {title: coalesce($a, $b)}", "ended a value at its comma", "use sql"},
-	{16, "update: [title]", "is a list", "{title: $title}"},
-	{16, "set: {title: $title}", "unknown key", "did you mean mutations[0].update?"},
+	{17, "update: {title: lower($title)}", `mutation "edit": column title gets the literal text`, "use sql"},
+	{17, "update: {title: Copy of $title}", `mutation "edit": column title gets the literal text`, "as an input"},
+	{17, `update: {title: "'done'"}`, `mutation "edit": column title gets the literal text`, "remove them"},
+	{17, "update: {title: coalesce($a, $b)}", "ended a value at its comma", "use sql"},
+	{17, "update: [title]", "is a list", "{title: $title}"},
+	{17, "set: {title: $title}", "unknown key", "did you mean mutations[0].update?"},
 }
 
 func TestEachMistakeNamesItsPlaceCauseAndFix(t *testing.T) {
@@ -105,8 +106,7 @@ func TestEachMistakeNamesItsPlaceCauseAndFix(t *testing.T) {
 		}
 		out, problems, err := tw(t, nil, "doctor", "-c", writeConfig(t, strings.Join(lines, "\n")+openConfig+"database: sqlite:"+path))
 		said := out + problems + sprint(err)
-		isWarning := strings.HasPrefix(m.cause, `entity "`) || strings.HasPrefix(m.cause, `query "`) ||
-			strings.HasPrefix(m.cause, `mutation "`)
+		isWarning := strings.HasPrefix(m.cause, `query "`) || strings.HasPrefix(m.cause, `mutation "`)
 		if isWarning != (err == nil) {
 			t.Errorf("%s: the outcome is %v:\n%s", m.text, err, said)
 		}

@@ -86,7 +86,7 @@ func TestWrongPoliciesAndEntitiesAreNamedWithTheirPlace(t *testing.T) {
 	for yaml, want := range map[string]string{
 		"queries: [{name: q, from: cards, guard: public, policy: 'row.level >'}]":                    `queries[0] "q": policy: line 1, column 12: Syntax error`,
 		"queries: [{name: q, from: cards, guard: public, policy: row.flag}]":                         "",
-		"queries: [{name: q, from: cards, guard: publik}]":                                           `queries[0] "q": guard: line 1`,
+		"queries: [{name: q, from: cards, visible: a, guard: publik}]":                               `queries[0] "q": guard: line 1`,
 		"entities: [{name: card, from: cards, policy: user.id == row.owner}]":                        `entities[0] "card": policy: line 1, column 1: undeclared reference to 'user'`,
 		"entities: [{name: card, from: cards, hide: [x], policy: row.public || row.a == actor.id }]": "",
 	} {

@@ -12,7 +12,7 @@ func TestColumnGrantsAreEnough(t *testing.T) {
 	db := newAppDB(t, testenv.Postgres(t), "SELECT 1")
 	db.super(`CREATE TABLE memos (id int PRIMARY KEY, body text, secret text DEFAULT 's'); CREATE PUBLICATION tidewire FOR TABLE memos;
 		INSERT INTO memos VALUES (1, 'a'); GRANT SELECT (id, body), INSERT, UPDATE ON memos TO ` + db.role)
-	for _, options := range []string{"", "hide: [secret], visible: secret IS NULL"} {
+	for _, options := range []string{"columns: [secret]", "hide: [secret], visible: secret IS NULL"} {
 		db.doctor("entities: [{name: memo, from: memos, "+options+"}]", false, "may not read public.memos.secret")
 	}
 	db.doctor("entities: [{name: memo, from: memos, hide: [secret], policy: '!has(row.secret)'}]", false, "a policy needs SELECT on all columns")

@@ -13,10 +13,10 @@ func TestPostgresRowSecurityThatHidesNothingIsAccepted(t *testing.T) {
 		INSERT INTO memos VALUES (1, 'a'); GRANT SELECT, INSERT, UPDATE, DELETE ON memos TO ` + db.role + `;
 		ALTER TABLE memos ENABLE ROW LEVEL SECURITY; CREATE POLICY tenants ON memos USING (body = current_user)`)
 	const yaml = `
-entities: [{name: memo, from: memos, writable: [body]}]
+entities: [{name: memo, from: memos, unfiltered: true, writable: [body]}]
 queries:
   - {name: memos, entity: memo, guard: public}
-  - {name: total, sql: 'SELECT count(*) AS n FROM memos', guard: public}
+  - {name: total, sql: 'SELECT count(*) AS n FROM memos', unfiltered: true, guard: public}
 mutations:
   - {name: add, entity: memo, insert: {id: $id}, guard: public}
   - {name: edit, entity: memo, update: {body: $body}, guard: public}

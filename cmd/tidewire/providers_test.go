@@ -211,7 +211,7 @@ func TestNotReadyUntilKeysAreFetched(t *testing.T) {
 
 func TestQueryGuardReadsTheInput(t *testing.T) {
 	t.Parallel()
-	s := serve(t, "auth: {jwt: {secret: "+jwtSecret+"}}"+tenantRows(t)+"queries: [{name: q, from: things, where: org = $org, guard: input.org in actor.claims.orgs}]", nil)
+	s := serve(t, "auth: {jwt: {secret: "+jwtSecret+"}}"+tenantRows(t)+"queries: [{name: q, from: things, visible: 'TRUE', where: org = $org, guard: input.org in actor.claims.orgs}]", nil)
 	for input, want := range map[string]string{
 		`{"org":"acme"}`: "subscribed", `{"org":"other"}`: "refused", `{}`: "refused", `{"org":"other","org":"acme"}`: "refused",
 	} {
@@ -225,7 +225,7 @@ func TestQueryGuardReadsTheInput(t *testing.T) {
 
 func TestQueryGuardComparesAnInputByItsType(t *testing.T) {
 	t.Parallel()
-	s := serve(t, "auth: {jwt: {secret: "+jwtSecret+"}}"+tenantRows(t)+"queries: [{name: q, from: things, where: n = $id, guard: input.id != 1}]", nil)
+	s := serve(t, "auth: {jwt: {secret: "+jwtSecret+"}}"+tenantRows(t)+"queries: [{name: q, from: things, visible: 'TRUE', where: n = $id, guard: input.id != 1}]", nil)
 	for id, want := range map[string]string{`1`: "refused", `"1"`: "refused", `"01"`: "refused", `2`: "subscribed", `"2"`: "subscribed"} {
 		c := greeted(t, s.url, token(t, "u", nil))
 		c.say(`{"type":"subscribe","sid":"1","query":"q","input":{"id":` + id + `}}`)

@@ -22,7 +22,7 @@ func TestResponsesFollowAGuardThatComparesIDsAsText(t *testing.T) {
 	}
 	var entities, queries, mutations string
 	for i, guard := range guards {
-		entities += fmt.Sprintf("\n- {name: e%d, from: cards, writable: [title]}", i)
+		entities += fmt.Sprintf("\n- {name: e%d, from: cards, visible: 'TRUE', write: 'TRUE', writable: [title]}", i)
 		queries += fmt.Sprintf("\n- {name: q%[1]d, entity: e%[1]d, where: team = $team AND owner = $owner, guard: '%s'}", i, guard)
 		mutations += fmt.Sprintf("\n- {name: m%[1]d, entity: e%[1]d, update: {title: $title}, conflict: server-wins, guard: public}", i)
 	}
@@ -73,7 +73,7 @@ func TestResponsesFollowAGuardOverOtherInputs(t *testing.T) {
 	)
 	var entities, queries, mutations string
 	for i, c := range cases {
-		entities += fmt.Sprintf("\n- {name: e%d, from: cards, writable: [title]}", i)
+		entities += fmt.Sprintf("\n- {name: e%d, from: cards, visible: 'TRUE', write: 'TRUE', writable: [title]}", i)
 		queries += fmt.Sprintf("\n- {name: q%[1]d, entity: e%[1]d, where: %q, guard: %q}", i, c[0], c[1])
 		mutations += fmt.Sprintf("\n- {name: m%[1]d, entity: e%[1]d, update: {title: $title}, conflict: server-wins, guard: public}", i)
 	}

@@ -44,7 +44,7 @@ func TestTheGuardOfAQueryGetsItsInputFromTheWrittenRow(t *testing.T) {
 	t.Parallel()
 	path, _ := sqliteFile(t, "CREATE TABLE people (id INTEGER PRIMARY KEY, team INTEGER, salary INTEGER DEFAULT 7001)")
 	s := serve(t, "auth: {anonymous: true}\ndatabase: sqlite:"+path+`
-entities: [{name: person, from: people, writable: [team]}]
+entities: [{name: person, from: people, visible: "TRUE", writable: [team]}]
 queries:
   - {name: payroll, entity: person, where: team = $team AND salary > $least, guard: input.team == 1}
   - {name: audit, entity: person, where: $all OR team = 3, input: [{name: all, optional: true}], guard: "!has(input.all)"}

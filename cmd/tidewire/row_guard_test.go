@@ -17,7 +17,7 @@ func guardedConfig(path, row string) string {
 	return "database: sqlite:" + path + `
 entities:
   - {name: project, from: projects, visible: id IN (SELECT project_id FROM members WHERE user_id = $actor.id)}
-  - {name: team, from: teams}
+  - {name: team, from: teams, visible: "TRUE"}
 channels:
   - pattern: project.{id}
     guard: authenticated
@@ -44,8 +44,7 @@ func TestDoctorChecksRowGuards(t *testing.T) {
 	}
 	for entity, reuses := range map[string]bool{"project": true, "team": false} {
 		out, _, err := tw(t, nil, "doctor", "-c", writeConfig(t, guardedConfig(path, "{barrier: false, entity: "+entity+"}")))
-		open := entity == "team"
-		if err != nil || strings.Contains(out, "AUTOINCREMENT") != reuses || strings.Contains(out, "shows every row") != open {
+		if err != nil || strings.Contains(out, "AUTOINCREMENT") != reuses {
 			t.Errorf("entity %s: %v\n%s", entity, err, out)
 		}
 	}
@@ -77,7 +76,7 @@ func TestVariablesAreNotExpandedInRowGuardsAndStreams(t *testing.T) {
 	t.Parallel()
 	const row = `row: {entity: project, write: "owner_id = '${UNSET}'"}`
 	mustRun(t, "serve", "--print-config", "-c", writeConfig(t, `database: sqlite:app.db
-entities: [{name: project, from: projects, update_check: "owner_id = '${UNSET}'"}]
+entities: [{name: project, from: projects, visible: "TRUE", update_check: "owner_id = '${UNSET}'"}]
 channels: [{pattern: "a.{id}", guard: public, `+row+`}]
 objects: [{pattern: "a.{id}", guard: public, `+row+`}]
 durable_streams: [{pattern: "a.{id}", guard: "actor.id == '${UNSET}'", `+row+`}]`))

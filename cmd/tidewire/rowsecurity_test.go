@@ -66,6 +66,7 @@ func TestRowSecurityInTheConfiguration(t *testing.T) {
 
 	guarded := yaml + `channels: [{pattern: "memo.{id}", guard: authenticated, row: {entity: memo}}]`
 	guarded = strings.Replace(guarded, "writable: [title]", "writable: [title], write: id IN VISIBLE memo", 1)
+	guarded = strings.Replace(guarded, "row_security: true, guard", "row_security: true, unfiltered: true, guard", 1)
 	db.sql("CREATE POLICY timed ON memos AS RESTRICTIVE USING (now() > '2020-01-01')")
 	wantInText(t, mustRun(t, "doctor", "--verbose", "-c", writeConfig(t, guarded)), `warn  channels[0] "memo.{id}": the row guard admits nobody`,
 		`warn  mutation "addNote" always fails under the present row-level security`)

@@ -31,7 +31,7 @@ queries:
 durable_streams:
   - {pattern: 'link.{id}', guard: public, row: {entity: link, write: in_guard > $now}}
 mutations:
-  - {name: drop, entity: link, delete: true, require: $id IN (SELECT id FROM links WHERE in_require > $now), guard: public}`
+  - {name: drop, entity: link, delete: true, require: $id IN (SELECT id FROM links WHERE in_require > $now), guard: public, accept: ACCESS_ESCALATION}`
 	doctor := func(yaml string) string {
 		out, _, err := tw(t, nil, "doctor", "-c", writeConfig(t, yaml))
 		if err != nil {

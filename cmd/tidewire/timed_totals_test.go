@@ -50,7 +50,7 @@ entities: [{name: site, from: site, row_security: true}, {name: job, from: job, 
 func TestTotalsWithoutProofsAreCheckedAndServed(t *testing.T) {
 	t.Parallel()
 	// The warning about this query comes with the other findings of the database.
-	const last = "\n  - {name: last, sql: SELECT id FROM crew, guard: authenticated}\n"
+	const last = "\n  - {name: last, from: crew, where: id > $now, guard: public}\n"
 	for _, c := range []struct{ name, membership, query, want string }{
 		{"overdue", "", "where: due < $now, every: 1m", `{"n":3}`},
 		{"expiring", "AND ends > $now", "", `{"n":3}`},
@@ -66,7 +66,7 @@ func TestTotalsWithoutProofsAreCheckedAndServed(t *testing.T) {
 				wantInText(t, out, `query "total": the rule of "job" keeps rows`)
 
 				wantServed := func(s reloadable) {
-					wantNotInText(t, s.logWith("TABLE_WITHOUT_RULE", 1), "CHECK_INCOMPLETE")
+					wantNotInText(t, s.logWith("QUERY_CLIENT_CLOCK", 1), "CHECK_INCOMPLETE")
 					s.want("backend-key-0123456789", "GET /v1/findings", http.StatusOK, "!QUERY_CHECK_FAILED")
 					wantInText(t, mustRun(t, "query", "total", "--once", "--url", s.url, "--token", token(t, "ann", nil)), c.want)
 					orPanic(0, s.stop())

@@ -40,8 +40,8 @@ func TestTraceNamesWriteRules(t *testing.T) {
 		s := serve(t, strings.Replace(config, "backend_keys: [", "backend_keys: ["+operatorKeys+", ", 1)+`
 rules: [{name: ours, args: [team], where: $team IN (SELECT id FROM teams WHERE org = $actor.org)}]
 entities:
-  - {name: note, from: notes, visible: team = 'web', write: owner = $actor.id, delete: $actor.role = 'admin', writable: [owner, team]}
-  - {name: shared, from: notes, visible: team = 'web', insert: ours(team), writable: [team]}
+  - {name: note, from: notes, visible: team = 'web', write: owner = $actor.id, delete: $actor.role = 'admin', writable: [owner, team], columns: [owner, team]}
+  - {name: shared, from: notes, visible: team = 'web', insert: ours(team), writable: [team], columns: [owner, team]}
   - {name: checked, from: notes, policy: row.owner == actor.id, write: id > 0, hide: [team], writable: [owner]}
 mutations:
   - {name: add, entity: note, insert: {id: $id, owner: $owner, team: web}, guard: public}

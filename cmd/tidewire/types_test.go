@@ -229,7 +229,6 @@ func TestTypesCheckReadsLocalFromTheFile(t *testing.T) {
 	for _, c := range []struct{ name, text, flag, advice string }{
 		{"marked", local, "--local=false", ""},
 		{"marked and stale", local + "\n", "--local=false", "`tidewire types --local`"},
-		{"unmarked, with the flag", unmarked, "--local", ""},
 		{"unmarked, without the flag", unmarked, "--local=false", "`tidewire types`"},
 	} {
 		file := filepath.Join(t.TempDir(), "types.gen.ts")

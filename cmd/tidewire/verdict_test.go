@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -79,6 +80,32 @@ var slips = []slip{
 	{
 		name: "ambiguous include", board: ownBoards + `}` + "\n" + `  - {name: note, from: notes, visible: "TRUE"`, line: 6, says: []string{"declare the foreign key"}, inDatabase: true,
 		more: "queries: [{name: q, entity: board, guard: authenticated, include: {n: {one: note, by: parent_id}}}]",
+	},
+	{
+		name: "writable membership", line: 6, says: []string{"clients can set any workspace_id", "ACCESS_ESCALATION"},
+		board: ownBoards + "}\n  - {name: member, from: members, visible: user_id = $actor.id, writable: [workspace_id]",
+		more:  "mutations: [{name: m, entity: member, insert: {user_id: $actor.id, workspace_id: $w}, guard: authenticated}]",
+	},
+	{
+		name: "unchecked reference", board: ownBoards + ", writable: [workspace_id]", line: 5, says: []string{"REFERENCE_UNCHECKED"},
+		more: "mutations: [{name: m, entity: board, update: {workspace_id: $w}, guard: authenticated}]",
+	},
+	{
+		name: "sql without require", board: ownBoards, line: 5, says: []string{"require:", "unfiltered: true"},
+		more: "mutations: [{name: m, sql: DELETE FROM boards WHERE id = $id, guard: authenticated}]",
+	},
+	{
+		name: "require of another input", board: ownBoards, line: 5, says: []string{"MUTATION_WITHOUT_RULE"},
+		more: "mutations: [{name: m, sql: DELETE FROM boards WHERE id = $id, require: $b IN WRITABLE board, guard: authenticated}]",
+	},
+	{
+		name: "probe of a hidden column", board: ownBoards + ", hide: [parent_id]", line: 5, says: []string{"HIDDEN_DATA_LEAK"},
+		more: "queries: [{name: q, entity: board, where: parent_id > $n, guard: authenticated}]",
+	},
+	{
+		name: "filtered deny list", board: ownBoards, line: 5, says: []string{"DENY_LIST_FILTERED"},
+		more: "sets: [{name: bans, sql: SELECT workspace_id FROM boards}]\n" +
+			"queries: [{name: q, entity: workspace, visible: id NOT IN SET bans, guard: authenticated}]",
 	},
 	{name: "unknown entity", board: "visible: workspace_id IN VISIBLE team", line: 3, says: []string{`there is no entity "team"`}},
 	{name: "unknown parameter", board: "visible: owner = $user.id", line: 3, says: []string{"$user.id", "$actor.id"}},
@@ -173,6 +200,26 @@ func TestPoliciesThatWouldNotApplyAreRefused(t *testing.T) {
 		wantConfigError(t, refusalOf(t, "serve", "-c", config), `entities[0] "board"`, c.says, "(line ")
 		if out, _, err := tw(t, nil, "doctor", "-c", config); err == nil || !strings.Contains(out, "ROW_SECURITY_BYPASSED") {
 			t.Errorf("doctor: %v\n%s", err, out)
+		}
+	}
+}
+
+// During an outage, a new board could take the key of a deleted one, and with it the history.
+func TestKeyThatCouldBeReusedUnseenIsRefused(t *testing.T) {
+	t.Parallel()
+	base := "addr: 127.0.0.1:0\n" + newWriteBed(t, "postgres", verdictSchema).config
+	base = regexp.MustCompile(`(?m)^channels:\n(  - .*\n)*`).ReplaceAllString(base, "")
+	for keys, isRefused := range map[string]bool{
+		"row: {entity: board}, history: {size: 9}":                     true,
+		"row: {entity: board, never_reused: true}, history: {size: 9}": false,
+		"row: {entity: board}":                                         false,
+	} {
+		chat := slip{board: ownBoards, more: "channels: [{pattern: 'chat.{id}', guard: authenticated, " + keys + "}]"}
+		err := refusalOf(t, "serve", "-c", writeConfig(t, base+chat.declarations()))
+		if isRefused {
+			wantConfigError(t, err, `channels[0] "chat.{id}"`, "created_at", "never_reused: true", "(line ")
+		} else if err != nil {
+			t.Errorf("%s: %v", keys, err)
 		}
 	}
 }

@@ -17,7 +17,7 @@ rules: [{name: knows, args: [guess], where: "EXISTS (SELECT 1 FROM VISIBLE note 
 entities:
   - {name: note, from: notes, visible: owner = $actor.id AND gone IS NULL, write: n > 0, hide: [token], writable: [owner, n]}
   - {name: loose, from: notes}
-  - {name: policed, from: notes, policy: row.n > 0}
+  - {name: policed, from: notes, policy: row.n > 0, write: "TRUE"}
 queries:
   - {name: notes, entity: note, guard: public}
   - {name: mine, entity: loose, where: owner = $actor.id, guard: public}
@@ -74,15 +74,15 @@ func TestTypesOfWhereAndDecrement(t *testing.T) {
 	wantInText(t, out, `"param":"step.a.id"`)
 }
 
-func TestStrictCheckFailsForAnUnboundedWhereAndAForbiddenWrite(t *testing.T) {
+func TestCheckFailsForAnUnboundedWhereAndAForbiddenWrite(t *testing.T) {
 	t.Parallel()
 	for mutation, code := range map[string]string{"where: n = 1, delete: true": "WHERE_UNBOUNDED", "update: {gone: $now}": "WRITE_ALWAYS_FORBIDDEN"} {
-		out, problems, err := tw(t, nil, "check", "--strict", "-c", notesWith(t, "entity: note, "+mutation))
-		if err == nil || !strings.Contains(out+problems, code) {
+		out, problems, err := tw(t, nil, "check", "-c", notesWith(t, "entity: note, "+mutation))
+		if err == nil || !strings.Contains(err.Error(), code) {
 			t.Errorf("%s: check says %s%s and %v, want %s", mutation, out, problems, err, code)
 		}
 	}
-	mustRun(t, "check", "--strict", "-c", notesWith(t, "entity: note, where: id <= $upTo, update: {gone: $now}, may_hide: [gone]"))
+	mustRun(t, "check", "-c", notesWith(t, "entity: note, where: id <= $upTo, update: {gone: $now}, may_hide: [gone]"))
 }
 
 func TestDoctorAdvisesMovingTheTrashOutOfAPolicy(t *testing.T) {

@@ -26,21 +26,17 @@ func TestDoctorChecksRequireAndWritable(t *testing.T) {
 			t.Errorf("%s: got %v\n%s\nwant %s", keys, err, out, want)
 		}
 	}
-	out, _, err := tw(t, nil, "check", "--strict", "-c", configOf(""))
-	if err == nil || !strings.Contains(out, `mutation "rename": its sql writes projects`) {
-		t.Errorf("a strict check without require: %v\n%s", err, out)
-	}
+	_, _, err := tw(t, nil, "check", "-c", configOf(""))
+	wantConfigError(t, err, `mutations[0] "rename": it has no rule`)
 	required := configOf(", require: $id IN WRITABLE project AND $team IN VISIBLE team")
-	mustRun(t, "check", "--strict", "-c", required)
-	wantInText(t, mustRun(t, "doctor", "-c", required),
-		`channels[0] "project.{id}": entity "project" has no rule for updates`, `also: mutation "rename"`)
+	mustRun(t, "doctor", "-c", required)
 	wantInText(t, mustRun(t, "types", "-c", required), "team: number")
 }
 
 func TestDoctorComparesADocumentWithTheUpdatePolicy(t *testing.T) {
 	t.Parallel()
 	db := newAppDB(t, testenv.Postgres(t), `
-		CREATE TABLE pages (id int PRIMARY KEY, owner text, edited_at timestamptz);
+		CREATE TABLE pages (id serial PRIMARY KEY, owner text, edited_at timestamptz);
 		CREATE TABLE edits (n bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, page int NOT NULL REFERENCES pages ON DELETE CASCADE, data bytea NOT NULL);
 		CREATE FUNCTION note_editor() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN new.owner = current_setting('app.user_id'); RETURN new; END $$;
 		CREATE TRIGGER note_editor BEFORE UPDATE ON pages FOR EACH ROW EXECUTE FUNCTION note_editor();

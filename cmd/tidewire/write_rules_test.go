@@ -34,7 +34,7 @@ mutations:
   - {name: create, entity: project, insert: {id: $id, name: $name, owner_id: $actor.id}, guard: public}
   - {name: join, entity: membership, insert: {id: $id, project_id: $project, user_id: $actor.id}, guard: public}
   - {name: leave, entity: membership, delete: true, guard: public}
-  - {name: invite, entity: peer, insert: {id: $id, project_id: $project, user_id: $user}, guard: public}
+  - {name: invite, entity: peer, insert: {id: $id, project_id: $project, user_id: $user}, guard: public, accept: ACCESS_ESCALATION}
   - {name: move, entity: peer, update: {project_id: $project}, guard: public}
   - {name: add, entity: task, insert: {id: $id, project_id: $project, parent_id: $parent, title: new}, guard: public}
   - {name: edit, entity: task, update: {project_id: $project, title: $title}, guard: public}

@@ -83,7 +83,7 @@ export interface Calls {
 
 /** The events of the webhook `committed`, for `handler<Context, Calls, Committed>`. */
 export type Committed =
-  | tw.CommittedRecords<'setMeta', typeof setMeta, tw.CommittedRecord<'issue', number, { readonly id: number; readonly number: number; readonly title: string; readonly state: 'open' | 'done'; readonly org: number | null; readonly secret: string | null; readonly meta: unknown }>>
+  | tw.CommittedRecords<'setMeta', typeof setMeta, tw.CommittedRecord<'issue', number, { readonly id: number; readonly number: number; readonly title: string; readonly state: 'open' | 'done'; readonly org: number | null; readonly meta: unknown }>>
   | tw.CommittedResult<'close', typeof close>
 
 export const replyStream = /* @__PURE__ */ defineStream('reply.{issue}.{run}')

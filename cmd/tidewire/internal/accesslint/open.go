@@ -27,6 +27,11 @@ func IgnoresActor(cfg config.Config) (found []finding.Finding) {
 	return found
 }
 
+// ShowsEveryRow reports whether an entity has no rule for reading, or only "TRUE".
+func ShowsEveryRow(e config.Entity) bool {
+	return !restricts(e.Visible) && e.Policy == "" && !e.RowSecurity && e.ImportedPolicies == ""
+}
+
 // admitsAll reports whether a query treats all signed-in users alike, and does not say so.
 func (s actorSearch) admitsAll(q config.Query) bool {
 	return !isPublic(q.Guard) && !isSelectiveCEL(q.Guard) && !isSelectiveCEL(q.Policy) && !s.inConditions(q.Visible, q.Where)

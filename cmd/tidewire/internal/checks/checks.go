@@ -60,7 +60,7 @@ var list = []check{
 	{run: (*examination).queries, needs: database},
 	{run: (*examination).referenceCollations, needs: database},
 	{run: (*examination).rowGuardKeys, needs: database},
-	{run: (*examination).rowGuardIdentities, needs: database},
+	{run: (*examination).rowGuardIdentities, needs: database, refuses: true},
 	{run: (*examination).documentPolicies, needs: database},
 	{run: (*examination).documentNames, needs: database, watched: true, refuses: true},
 	{run: (*examination).exposedDocuments, needs: database, refuses: true},

@@ -66,14 +66,11 @@ func (x *examination) canOpen(path string) bool {
 
 // declare makes a node with everything that a server declares, and reports each rejection.
 func (x *examination) declare(ctx context.Context) error {
-	bare := x.cfg
-	bare.Sets = nil
-	bare.Rules, bare.Entities, bare.Queries, bare.Mutations = nil, nil, nil, nil
-	s, err := server.New(ctx, bare, nil, &server.Streams{}, x.db, quiet)
+	node, err := server.NewBareNode(x.cfg, x.db, quiet)
 	if err != nil {
 		return err
 	}
-	declared, rejected := server.DeclareAll(ctx, s.Node, x.db, x.cfg)
+	declared, rejected := server.DeclareAll(ctx, node, x.db, x.cfg)
 	// One call parses the files once, and keeps the errors apart.
 	if all, ok := x.probing.Locate(errors.Join(rejected...)).(interface{ Unwrap() []error }); ok {
 		rejected = all.Unwrap()
@@ -81,7 +78,7 @@ func (x *examination) declare(ctx context.Context) error {
 	for _, err := range rejected {
 		x.failDatabase(err)
 	}
-	x.node = s.Node
+	x.node = node
 	x.declared = declared
 	return nil
 }

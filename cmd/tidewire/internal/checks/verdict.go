@@ -21,7 +21,7 @@ import (
 // Refuses reports whether a finding with a code keeps a configuration from serving.
 func Refuses(code string) bool {
 	// These have no accept, because another key states the intent.
-	certain := []string{rlsplan.CodeBypassed}
+	certain := []string{rlsplan.CodeBypassed, codeUndated}
 	return slices.Contains(config.Acceptable, code) || slices.Contains(certain, code)
 }
 

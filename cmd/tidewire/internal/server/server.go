@@ -67,8 +67,31 @@ func New(ctx context.Context, cfg config.Config, dev *Development, kept *Streams
 	return assemble(ctx, cfg, dev, kept, db, logger, func(opts *tidewire.Options) { dev.open(opts, cfg.Auth) })
 }
 
+// NewBareNode makes a node that is only examined. The caller completes it with [DeclareAll].
+func NewBareNode(cfg config.Config, db feed.Database, logger *slog.Logger) (*tidewire.Node, error) {
+	s, err := assembleBare(cfg, nil, &Streams{}, db, logger, func(*tidewire.Options) {})
+	if err != nil {
+		return nil, err
+	}
+	return s.Node, nil
+}
+
 // assemble makes a server. admit may change who can connect.
 func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *Streams, db feed.Database, logger *slog.Logger, admit func(*tidewire.Options)) (*Server, error) {
+	s, err := assembleBare(cfg, dev, kept, db, logger, admit)
+	if err != nil {
+		return nil, err
+	}
+	declared, refused := declareAll(ctx, s.Node, db, cfg, s.app, nil)
+	if len(refused) > 0 {
+		return nil, errors.Join(refused...)
+	}
+	s.Declared = declared
+	return s, nil
+}
+
+// assembleBare makes a server without its entities, queries and mutations.
+func assembleBare(cfg config.Config, dev *Development, kept *Streams, db feed.Database, logger *slog.Logger, admit func(*tidewire.Options)) (*Server, error) {
 	s := &Server{cfg: cfg, Log: logger, streams: kept, reloads: make(chan chan<- error)}
 	opts := cfg.NodeOptions()
 	opts.Logger = logger
@@ -113,11 +136,6 @@ func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *St
 	if err := declare(node, cfg, dev, s.app); err != nil {
 		return nil, err
 	}
-	declared, refused := declareAll(ctx, node, db, cfg, s.app, nil)
-	if len(refused) > 0 {
-		return nil, errors.Join(refused...)
-	}
-	s.Declared = declared
 	if cfg.TLS.Cert != "" {
 		s.pair = &keyPair{log: logger}
 		if err := s.pair.open(cfg.TLS); err != nil {

@@ -6,8 +6,9 @@ entities:
   - name: task
     from: tasks
     visible: "TRUE"
+    write: "TRUE"
     writable: [list_id, title, line_2, short_code, due_at, extra_data]
-  - {name: task_note, from: notes, visible: "TRUE", writable: [task_id, note_text, written_at]}
+  - {name: task_note, from: notes, visible: "TRUE", write: "TRUE", writable: [task_id, note_text, written_at]}
 queries:
   - name: tasks
     entity: task
@@ -47,6 +48,7 @@ mutations:
   - {name: dropNote, entity: task_note, delete: true, guard: authenticated}
   - name: postpone
     sql: ["UPDATE tasks SET due_at = $due_at WHERE list_id = $list_id RETURNING id, due_at"]
+    unfiltered: true
     webhooks: [committed]
     guard: authenticated
   - {name: send_mail, call: /mail, input: [{name: mail_to, type: text}], guard: authenticated}
