@@ -85,6 +85,9 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	if err == nil {
 		err = checks.VerdictOnDatabase(ctx, s.Staged())
 	}
+	if ctx.Err() != nil {
+		return nil // stopped during the checks
+	}
 	if err != nil {
 		return c.locate(p, err)
 	}

@@ -145,7 +145,7 @@ mutations:
 		"defineMutation<{ id: number | string; tags?: readonly string[] }, null, Entities>",
 		"defineMutation<{ tags?: readonly string[]; title: string; id?: string }, CardRecord, Entities>",
 		"insert: { at: '$now.local', tags: '$tags', title: '$title' }, defaults: { cash: '$$5', counts: null, day: '$now.date', fee: '3.00', lane: 'it\\'s done', made: null, open: true, price: '-1.50', tags: [] } }",
-		"update: { at: '2026-01-02T03:04:05', cash: '$$5', counts: [], day: '2026-01-02', luck: 9007199254740992, made: '2026-01-02T00:00:00Z', number: 7, price: '1.25', tags: [\"a\",\"$5\"] }",
+		"update: { at: '2026-01-02T03:04:05', cash: '$$5', counts: [], day: '2026-01-02', luck: 9007199254740992, made: '2026-01-02T00:00:00Z', number: 7, price: '1.25', tags: [\"a\",\"$$5\"] }",
 	} {
 		if err != nil || !strings.Contains(out, want) {
 			t.Errorf("there is no %q: %v in\n%s", want, err, out)

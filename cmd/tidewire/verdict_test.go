@@ -223,3 +223,17 @@ func TestKeyThatCouldBeReusedUnseenIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestDatabaseThatComesLateIsCheckedBeforeAnyClient(t *testing.T) {
+	t.Parallel()
+	pg := testenv.NewServer(t)
+	orPanic(psql(pg.URL, verdictSchema))
+	pg.Stop()
+	wrong := slip{board: "visible: id IN VISIBLE workspace"}
+	s := start(t, nil, "serve", "-c", writeConfig(t, "addr: 127.0.0.1:0\ndatabase: "+pg.URL+"\n"+wrong.declarations()))
+	s.logWith("database unreachable", 1)
+	pg.Start()
+	testenv.Eventually(t, "the server ends or serves", func() bool { return len(s.done) > 0 || s.stdout.String() != "" })
+	wantConfigError(t, s.stop(), "RULE_WRONG_TABLE")
+	wantNotInText(t, s.stdout.String(), "listening")
+}

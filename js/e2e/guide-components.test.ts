@@ -38,7 +38,7 @@ const CONFIG = joinConfigs(
   guide('ai-chat', 'entities:'),
   `entities:
   - {name: card, from: cards, visible: org = $actor.org, write: NOT locked, writable: [title]}
-  - {name: page, from: pages}
+  - {name: page, from: pages, visible: "TRUE"}
 mutations:
   - {name: renameCard, entity: card, update: {title: $title}, guard: authenticated}
 documents:

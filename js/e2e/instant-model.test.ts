@@ -62,6 +62,7 @@ entities:
   - name: issue
     from: issues
     visible: ${visible}
+    write: "TRUE"
     hide: [org, author, deleted_at, private]
     writable: [state, pos]
   - {name: note, from: notes, visible: issue IN VISIBLE issue}
@@ -82,7 +83,7 @@ queries:
     where: id = $id
     include: {notes: {count: note, by: issue}, thread: {many: note, by: issue, order: id}}
     guard: authenticated
-  - {name: noted, entity: issue, visible: id IN (SELECT issue FROM notes), order: 'pos, id', guard: authenticated}
+  - {name: noted, entity: issue, visible: id IN (SELECT issue FROM notes), order: 'pos, id', guard: authenticated, accept: SUBQUERY_UNFILTERED}
 mutations:
   - {name: move, entity: issue, update: {state: $state, pos: $pos}, guard: authenticated}
 `

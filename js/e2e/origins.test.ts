@@ -29,7 +29,7 @@ queries:
   - {name: titles, from: notes, where: owner = $actor.id, columns: [id, title], guard: public}
   - {name: adminTasks, entity: task, guard: &admin actor.claims.admin == true}
   - {name: adminReport, sql: 'SELECT id, title FROM tasks ORDER BY id', key: id, guard: *admin}
-  - {name: adminNotes, from: notes, guard: *admin}
+  - {name: adminNotes, from: notes, visible: "TRUE", guard: *admin}
 `)
 })
 afterAll(() => server?.stop())
