@@ -78,6 +78,22 @@ func (w *Write) undercuts(p *plan, read query.InnerRead) bool {
 	return false
 }
 
+// updatesLockedTable reports whether a strict update may change a row that its rules lock. Within
+// that statement PostgreSQL's lock would skip the row, so only the checks before it take locks.
+func (r *run) updatesLockedTable() bool {
+	isOwn := func(t *row.Table) bool { return t.Identity() == r.table.Identity() }
+	return r.isStrict() && r.w.def.Update != nil && slices.ContainsFunc(r.allows.InnerTables(), isOwn)
+}
+
+// lacksLocksFor reports whether such an update has stored another row than those checks have seen.
+func (r *run) lacksLocksFor(old, stored row.Row) bool {
+	judged := r.proposedRow
+	if judged == nil {
+		judged = old
+	}
+	return r.updatesLockedTable() && r.allows.Filter.Differs(judged, stored)
+}
+
 // whyStrict is the start of an error about the locks of a write.
 func (w *Write) whyStrict() string {
 	if w.entity.Strict {

@@ -72,6 +72,17 @@ func TestRuleHoldsUnderSimultaneousWrites(t *testing.T) {
 	}
 }
 
+// The row that allows the write is the one that it changes, so the lock must not skip that row.
+func TestOwnerMayStepDown(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, onPostgres, nil)
+	w.exec(gatedTables)
+	check(w.node.Entity(tidewire.Entity{Name: "crew", From: "crew", Visible: "TRUE", Write: ownsOrg}))
+	demote := w.declare(tidewire.Write{Entity: "crew", Update: object{"role": "guest"}})
+	w.wantVerdict("ann", demote, object{"id": "ann"}, "ok")
+	w.wantVerdict("ann", demote, object{"id": "bob"}, "WRITE_FORBIDDEN")
+}
+
 func TestNodeDoesNotStartWithoutTheGrantForALock(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, onPostgres, nil)
