@@ -139,7 +139,8 @@ func checkCalled(called []rlsplan.Dependency, entities map[string]query.Visibili
 		entity := entities[name]
 		for _, d := range called {
 			hidesColumns := len(plans.Narrow(d.Columns, entity.Columns)) < len(d.Columns)
-			if d.Table == row.ParseName(row.PostgreSQL, entity.From) && (entity.Visible != "" || entity.Policy || hidesColumns) {
+			hidesRows := query.Restriction(entity.Visible) != "" || entity.Policy
+			if d.Table == row.ParseName(row.PostgreSQL, entity.From) && (hidesRows || hidesColumns) {
 				return fmt.Errorf("%w: a function reads %s, and entity %q cannot hide its rows or columns there: "+
 					"set unfiltered: true so that only the policies apply", query.ErrDefinition, d.Table, name)
 			}

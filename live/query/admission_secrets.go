@@ -3,7 +3,6 @@ package query
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -77,7 +76,7 @@ func (c *compiler) compileKnown(column int) *node {
 	var rules []string
 	for _, name := range entities {
 		if e, _ := c.entity(name); !e.Policy { // Only a search can ask a policy.
-			rules = append(rules, strings.TrimSpace(e.Visible))
+			rules = append(rules, Restriction(e.Visible))
 		}
 	}
 	if slices.Contains(rules, "") {

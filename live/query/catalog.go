@@ -45,6 +45,15 @@ type Visibility struct {
 	Implicit bool
 }
 
+// Restriction returns a rule, or "" if it is blank or only TRUE. So a table that is open on purpose
+// needs no shadow in a sql query, and its results are not prepared for revocations.
+func Restriction(rule string) string {
+	if trimmed := strings.TrimSpace(rule); trimmed == "" || strings.EqualFold(trimmed, "true") {
+		return ""
+	}
+	return rule
+}
+
 // Narrow returns v with only the columns that a role has been granted. Nil grants all.
 func (v Visibility) Narrow(granted []string) Visibility {
 	v.Implicit = v.Implicit || v.Columns == nil && granted != nil

@@ -99,6 +99,7 @@ func (c *compiler) include(name string, inc Include) (n *Nested, err error) {
 		return nil, errors.New("limit is for many, and order, columns and include are for one and many")
 	}
 	table := c.table(entity.From, false, 0)
+	entity.Visible = Restriction(entity.Visible)
 	def := Definition{Name: root.Definition.Name, Entity: n.Entity, Where: inc.Where, EntityVisible: entity.Visible, Order: inc.Order, Limit: inc.Limit, Every: root.Definition.Every}
 	if err := cmp.Or(n.show(&def, entity, table, inc.Columns, column), c.relate(n, inc, table)); err != nil {
 		return nil, err

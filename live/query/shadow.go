@@ -251,7 +251,7 @@ func (s *statement) hides(rule Visibility, r *tableRead) bool {
 	// instead.
 	fixed := len(r.columns) < len(r.table.Columns) || s.asRole
 	safe := allShown && (fixed || rule.Columns == nil && len(rule.Hide) == 0)
-	return !safe || strings.TrimSpace(rule.Visible) != ""
+	return !safe || Restriction(rule.Visible) != ""
 }
 
 // entityOf returns the entity over a table, if any.

@@ -63,7 +63,7 @@ func TestSplitFindsWhatActorsShare(t *testing.T) {
 		"pinned by a claim":           {Definition{Visible: "project = $actor.home"}, "actor.home"},
 		"with an exception":           {Definition{Where: "project = $p", EntityVisible: "$actor.admin = TRUE OR " + memberRule}, "p"},
 		"with a rule on each row":     {Definition{Where: "project = $p", Visible: "org = $actor.org AND owner > 0"}, "actor.org p"},
-		"a rule without columns":      {Definition{Visible: "EXISTS (SELECT 1 FROM member WHERE person = $actor.id)", EntityVisible: "TRUE"}, ""},
+		"a rule without columns":      {Definition{Visible: "EXISTS (SELECT 1 FROM member WHERE person = $actor.id)", EntityVisible: "owner > 0"}, ""},
 		"totals":                      {Definition{Where: "project = $p", Values: map[string]string{"n": "count(*)"}}, "p"},
 		"an include that inherits":    {Definition{Where: "project = $p", Include: notes(Include{Many: "note", By: "issue"})}, "p"},
 		"a junction that inherits":    {Definition{Where: "project = $p", Include: notes(Include{Many: "public", Through: "VISIBLE link (issue, note)"})}, "p"},

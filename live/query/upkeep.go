@@ -106,7 +106,7 @@ func (c *compiler) junctionInherits(n *Nested, from string, table *row.Table, to
 func (c *compiler) junctionRule(from string, table *row.Table) string {
 	if name, visible := junctionEntity(from); visible {
 		entity, _ := c.limitedEntity(name)
-		return entity.Visible
+		return Restriction(entity.Visible)
 	}
 	return c.limitOf(table.Identity(), "").Condition
 }

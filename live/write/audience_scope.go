@@ -142,7 +142,8 @@ func costOf(v *exposure.View) int {
 // isPlain reports whether a view of a query has no conditions of its own.
 func isPlain(v *exposure.View) bool {
 	def := &v.Query.Definition
-	return len(v.Path) == 0 && v.Query.Policy == nil && strings.TrimSpace(def.Where+def.Visible) == ""
+	conditions := strings.TrimSpace(def.Where) + query.Restriction(def.Visible)
+	return len(v.Path) == 0 && v.Query.Policy == nil && conditions == ""
 }
 
 const noInput = "{}"
@@ -159,7 +160,8 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	}
 	// A declared write has applied the rules of its entity, but statements of SQL have not.
 	e, _ := q.Entity(declared.Entity)
-	entityHolds := a.w.def.SQL == nil || e.Visible == "" && e.Policy == nil && !e.RowSecurity && e.ImportedPolicies == ""
+	isOpen := query.Restriction(e.Visible) == "" && e.Policy == nil
+	entityHolds := a.w.def.SQL == nil || isOpen && !e.RowSecurity && e.ImportedPolicies == ""
 	v := &view{View: a.shownIn(declared, form), Admission: &plans.Admission{Always: true}, guard: exposure.Undecided}
 	if !entityHolds || !isPlain(declared) || a.mayNeedInputOfInclude(ctx, q) {
 		var err error
@@ -173,7 +175,7 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 		v.guard = a.ask(ctx, q, exposure.RowInput{JSON: []byte(noInput)})
 	}
 	v.whereDecides = entityHolds && q.Policy == nil && len(v.GuardInput) == 0
-	v.roleDecides = a.w.def.RowSecurity && e.Visible == "" && e.Policy == nil && q.Policy == nil && v.Always
+	v.roleDecides = a.w.def.RowSecurity && isOpen && q.Policy == nil && v.Always
 	switch {
 	case v.guard == exposure.Denied && !q.GuardReadsInputs():
 		return

@@ -59,7 +59,8 @@ func TestSQLShowsOnlyWhatEntitiesShow(t *testing.T) {
 	withTracker(t, func(t *testing.T, db *database, e *engine, _ *live.Entry) {
 		db.exec(`CREATE TABLE users (id integer PRIMARY KEY, name text, secret text); INSERT INTO users VALUES (1, 'Ann', 'x');
 			CREATE VIEW work (n) AS SELECT id FROM tasks; CREATE VIEW "all work" AS SELECT * FROM work; CREATE VIEW secrets AS SELECT secret FROM users;
-			CREATE TABLE notes (id integer PRIMARY KEY)`)
+			CREATE TABLE notes (id integer PRIMARY KEY); CREATE TABLE signs (id integer PRIMARY KEY)`)
+		check(t, e.DeclareEntity(live.Entity{Name: "sign", From: "signs", Visible: "TRUE"}))
 		allow := func(json.RawMessage, live.PolicyRow) (bool, error) { return true, nil }
 		check(t, e.DeclareEntity(live.Entity{Name: "user", From: "users", Columns: []string{"name"}}),
 			e.DeclareEntity(live.Entity{Name: "note", From: "notes"}), e.DeclareEntity(live.Entity{Name: "draft", From: "notes", Policy: allow}))
@@ -80,6 +81,7 @@ func TestSQLShowsOnlyWhatEntitiesShow(t *testing.T) {
 			{"SELECT id FROM users JOIN (SELECT 'x' AS secret) s USING (secret)", hidden},
 			{"SELECT count(*) FROM " + schema + ".tasks", bypass},
 			{"SELECT count(*) FROM " + schema + ".work", bypass},
+			{"SELECT count(*) AS n FROM " + schema + ".signs", "[{n:0}]"},
 			{"SELECT x.id FROM (SELECT 30 AS id) x JOIN " + schema + ".tasks USING (id)", bypass},
 			{"SELECT id FROM tasks WHERE id IS NOT NULL AND EXISTS (SELECT 1 FROM " + schema + ".comments)", bypass},
 			{"SELECT * FROM notes", "name one of them"},

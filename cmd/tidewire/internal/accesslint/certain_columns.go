@@ -15,7 +15,10 @@ import (
 func AlwaysReturned(cfg config.Config, m config.Mutation, entity, column string, t *row.Table) bool {
 	views := viewsOf(cfg, entity)
 	return len(views) == 0 || slices.ContainsFunc(views, func(v view) bool {
-		if v.included || !v.shows(column) || v.query.Visible+v.query.Policy != "" || !v.admitsAllOf(m) {
+		if v.included || !v.shows(column) || !v.admitsAllOf(m) {
+			return false
+		}
+		if restricts(v.query.Visible) || v.query.Policy != "" {
 			return false
 		}
 		where, _ := syntax.ParseCondition(v.where)
@@ -35,7 +38,7 @@ func AlwaysReturnedBySQL(cfg config.Config, m config.Mutation, table, column str
 		}
 	}
 	return len(entities) == 0 || slices.ContainsFunc(entities, func(e config.Entity) bool {
-		hidesRows := e.Visible+e.Policy != "" || e.RowSecurity && !m.RowSecurity
+		hidesRows := restricts(e.Visible) || e.Policy != "" || e.RowSecurity && !m.RowSecurity
 		return entityShows(e, column) && AlwaysReturned(cfg, m, e.Name, column, t) && (!hidesRows || len(viewsOf(cfg, e.Name)) == 0)
 	})
 }

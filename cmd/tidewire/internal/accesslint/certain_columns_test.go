@@ -35,3 +35,20 @@ func TestAColumnIsCertainOnlyIfSomeInputSelectsEachRow(t *testing.T) {
 		}
 	}
 }
+
+func TestOpenRuleLeavesAColumnCertain(t *testing.T) {
+	for rule, want := range map[string]bool{"TRUE": true, "owner = $actor.id": false} {
+		cfg := config.Config{
+			Entities: []config.Entity{{Name: "card", From: "cards", Visible: rule}},
+			Queries:  []config.Query{{Name: "cards", Entity: "card", Guard: "public"}},
+		}
+		var m config.Mutation
+		if got := accesslint.AlwaysReturnedBySQL(cfg, m, "cards", "tags", nil); got != want {
+			t.Errorf("%s on the entity: got %v, want %v", rule, got, want)
+		}
+		cfg.Entities[0].Visible, cfg.Queries[0].Visible = "", rule
+		if got := accesslint.AlwaysReturned(cfg, m, "card", "tags", nil); got != want {
+			t.Errorf("%s on the query: got %v, want %v", rule, got, want)
+		}
+	}
+}

@@ -73,7 +73,9 @@ func (v view) admitsAllOf(m config.Mutation) bool {
 
 // restriction names what keeps some users of a mutation from rows of the entity, or is empty.
 func (v view) restriction(e config.Entity, m config.Mutation) string {
-	adds := func(sql string) bool { return sql != "" && !slices.Equal(conditionOf(sql), conditionOf(e.Visible)) }
+	adds := func(sql string) bool {
+		return restricts(sql) && !slices.Equal(conditionOf(sql), conditionOf(e.Visible))
+	}
 	switch {
 	case adds(v.query.Visible):
 		return "visible"
