@@ -50,7 +50,7 @@ func noCard(id int64) feed.Write {
 
 func board(guard tidewire.Guard) tidewire.Query {
 	return tidewire.Query{Definition: query.Definition{
-		Name: "board", From: "public.cards", Where: "list = $list", Order: "title", Limit: 3, Columns: []string{"title"},
+		Name: "board", From: "public.cards", Visible: "TRUE", Where: "list = $list", Order: "title", Limit: 3, Columns: []string{"title"},
 	}, Guard: guard}
 }
 

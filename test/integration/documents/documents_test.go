@@ -107,7 +107,7 @@ func (a *wiki) declare(o tidewire.Options, updates string) *tidewire.Node {
 		return nil
 	}
 	n := app.NewNode(a.t, o)
-	check(a.t, n.Entity(tidewire.Entity{Name: "page", From: "pages"}))
+	check(a.t, n.Entity(tidewire.Entity{Name: "page", From: "pages", Visible: "TRUE"}))
 	row := &tidewire.RowGuard{Entity: "page", Write: "TRUE"}
 	options := tidewire.DocumentOptions{Guard: guard, Row: row, Updates: updates, MaxBytes: a.maxBytes}
 	if a.notifies {

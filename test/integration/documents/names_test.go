@@ -108,8 +108,8 @@ func (s *site) declare(all declarations) *tidewire.Node {
 		},
 	})
 	check(s.t, n.Entity(tidewire.Entity{Name: "page", From: "pages", Visible: "id IN (SELECT page_id FROM members WHERE user_id = $actor.id)"}))
-	check(s.t, n.Entity(tidewire.Entity{Name: "anyPage", From: "pages"}))
-	check(s.t, n.Entity(tidewire.Entity{Name: "task", From: "tasks"}))
+	check(s.t, n.Entity(tidewire.Entity{Name: "anyPage", From: "pages", Visible: "TRUE"}))
+	check(s.t, n.Entity(tidewire.Entity{Name: "task", From: "tasks", Visible: "TRUE"}))
 	for pattern, o := range all {
 		check(s.t, n.Document(pattern, o))
 	}

@@ -92,7 +92,7 @@ func startProjects(t *testing.T, db *app.Database, where string, task tidewire.E
 	task.Name = "task"
 	task.From = "task"
 	check(t, node.Entity(task), node.Entity(tidewire.Entity{Name: "note", From: "note"}))
-	check(t, node.Entity(tidewire.Entity{Name: "listing", From: "task", Visible: "project > 0"}))
+	check(t, node.Entity(tidewire.Entity{Name: "listing", From: "task", Visible: "project > 0", Unfiltered: true}))
 	notes := map[string]query.Include{"notes": {Count: "note", By: "task"}}
 	check(t, node.Entity(tidewire.Entity{Name: "remark", From: "remark", Visible: "hidden = 0"}))
 	remarks := map[string]query.Include{"remarks": {Many: "remark", By: "task"}}

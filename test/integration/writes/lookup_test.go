@@ -67,7 +67,7 @@ func TestAnotherNodeFindsOnlyTheActorsAppliedWrites(t *testing.T) {
 	onEach(t, func(_ *testing.T, w *world) {
 		a := w.newAsker(
 			tidewire.Mutation{Name: "add", Write: &tidewire.Write{Entity: "tag", Insert: object{"name": "$name", "main": "$main"}}},
-			tidewire.Mutation{Name: "sql", Write: &tidewire.Write{SQL: []string{"INSERT INTO tags (id, name, main) VALUES (77, 'x', 0) RETURNING id, name"}}},
+			tidewire.Mutation{Name: "sql", Write: &tidewire.Write{SQL: []string{"INSERT INTO tags (id, name, main) VALUES (77, 'x', 0) RETURNING id, name"}, Unfiltered: true}},
 			tidewire.Mutation{Name: "elsewhere", Run: mutation.Mutation{Store: mutation.NewMemory()}},
 		)
 		keys := []string{app.OutboxKey(1), app.OutboxKey(2), app.OutboxKey(3)}
@@ -140,6 +140,7 @@ func TestALookupShowsNoColumnThatARepetitionHides(t *testing.T) {
 		serve := func(payroll tidewire.Query, guard tidewire.Guard) {
 			w.serveStaff(payroll)
 			def := tidewire.Write{SQL: []string{"UPDATE people SET name = 'x' RETURNING salary"}}
+			def.Unfiltered = true
 			check(w.node.Mutation(tidewire.Mutation{Name: "only", Guard: guard, Write: &def}))
 		}
 		serve(tidewire.Query{}, tidewire.Public)

@@ -54,7 +54,10 @@ func TestAuthorsGetTheColumnsOfTheirOwnRows(t *testing.T) {
 			w.exec("DELETE FROM people")
 			w.serveEmpty()
 			columns := []string{"id", "name", "team", "owner", "salary"}
-			check(w.node.Entity(tidewire.Entity{Name: "person", From: "people", Columns: columns, Writable: columns, Visible: cmp.Or(c.rule, "owner = $actor.id")}))
+			check(w.node.Entity(tidewire.Entity{
+				Name: "person", From: "people", Columns: columns, Writable: columns,
+				Visible: cmp.Or(c.rule, "owner = $actor.id"), Write: "TRUE",
+			}))
 			check(w.node.Entity(tidewire.Entity{Name: "team", From: "teams", Visible: "boss = $actor.id"}))
 			c.query.Name = "payroll"
 			c.query.Entity = cmp.Or(c.query.Entity, "person")

@@ -45,7 +45,7 @@ func (w *world) compareWithAllInputs(where string, guard tidewire.Guard) (leaked
 
 	w.serveStaff(tidewire.Query{})
 	touch := write.Step{Name: "rows", Entity: "grade", Each: "$ids", Key: object{"id": "$item"}, Update: object{"salary": 7001}}
-	check(w.node.Entity(tidewire.Entity{Name: "grade", From: "grades", RowSecurity: w.kind == onPolicies}))
+	check(w.node.Entity(w.openEntity(tidewire.Entity{Name: "grade", From: "grades"})))
 	check(w.node.Query(tidewire.Query{Entity: "grade", Guard: tidewire.Public, Definition: query.Definition{Name: "names", Columns: []string{"name"}}}))
 	check(w.node.Query(tidewire.Query{Entity: "grade", Guard: guard, Definition: query.Definition{Name: "scale", Where: where}}))
 	check(w.node.Mutation(tidewire.Mutation{Name: "touch", Guard: tidewire.Public, Write: &tidewire.Write{Steps: []write.Step{touch}}}))

@@ -141,7 +141,7 @@ func TestResponsesFindInputsForCalendarsTagsAndSearches(t *testing.T) {
 			w.serveStaff(tidewire.Query{})
 			c.Name = "agenda"
 			edit := &tidewire.Write{Entity: "event", Update: object{"salary": "$salary"}, Conflict: true}
-			check(w.node.Entity(tidewire.Entity{Name: "event", From: "events", Writable: []string{"salary"}}))
+			check(w.node.Entity(tidewire.Entity{Name: "event", From: "events", Visible: "TRUE", Writable: []string{"salary"}}))
 			check(w.node.Query(tidewire.Query{Entity: "event", Definition: c.Definition, Guard: c.guard}))
 			check(w.node.Mutation(tidewire.Mutation{Name: "edit", Guard: tidewire.Public, Write: edit}))
 			w.wantSalary(fmt.Sprint(c.Where, c.Input), w.post("ann", "edit", "", rightGuess), true)

@@ -2,6 +2,7 @@ package writes_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -143,7 +144,10 @@ func TestResponsesTellNamesFromSecrets(t *testing.T) {
 					check(w.node.Entity(c.inner))
 				}
 				columns := []string{"id", "name", "salary"}
-				check(w.node.Entity(tidewire.Entity{Name: "sheet", From: "sheets", Columns: columns, Writable: columns, Visible: c.visible}))
+				check(w.node.Entity(tidewire.Entity{
+					Name: "sheet", From: "sheets", Columns: columns, Writable: columns,
+					Visible: cmp.Or(c.visible, "TRUE"), Write: "TRUE",
+				}))
 				sheets := guardedPayroll(c.where, guard)
 				sheets.Name, sheets.Entity = "sheets", "sheet"
 				check(w.node.Query(sheets))

@@ -46,6 +46,16 @@ func (w *world) createStaff() {
 	}
 }
 
+// openEntity returns an entity whose rows all users see, by a policy if the world has policies.
+func (w *world) openEntity(e tidewire.Entity) tidewire.Entity {
+	if w.kind == onPolicies {
+		e.RowSecurity = true
+	} else {
+		e.Visible = "TRUE"
+	}
+	return e
+}
+
 // serveStaff replaces the node by one with a query that shows salaries.
 func (w *world) serveStaff(payroll tidewire.Query) {
 	o := tidewire.Options{Database: w.db, Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
@@ -58,7 +68,8 @@ func (w *world) serveStaff(payroll tidewire.Query) {
 	}
 	w.node = app.NewNode(w.t, o)
 	columns := []string{"id", "name", "team", "owner", "salary"}
-	check(w.node.Entity(tidewire.Entity{Name: "person", From: "people", Columns: columns, Writable: columns, RowSecurity: secured}))
+	person := tidewire.Entity{Name: "person", From: "people", Columns: columns, Writable: columns}
+	check(w.node.Entity(w.openEntity(person)))
 	check(w.node.Entity(tidewire.Entity{Name: "team", From: "teams", Visible: "boss = $actor.id"}))
 	check(w.node.Query(tidewire.Query{Entity: "person", Guard: tidewire.Public, Definition: query.Definition{Name: "directory", Columns: []string{"name"}}}))
 	payroll.Name, payroll.Entity = "payroll", cmp.Or(payroll.Entity, "person")
@@ -74,7 +85,7 @@ func (w *world) serveStaff(payroll tidewire.Query) {
 		"steps":   {Steps: []write.Step{{Name: "all", Entity: "person", Each: "$ids", Key: object{"id": "$item"}, Update: named}}},
 		"sql":     {SQL: []string{"UPDATE people SET name = $name WHERE id = $id RETURNING id, name, salary"}, RowSecurity: secured},
 		"keyless": {SQL: []string{"UPDATE people SET name = $name WHERE id = $id RETURNING name, salary"}, RowSecurity: secured},
-		"remove":  {SQL: []string{"DELETE FROM people WHERE id = $id RETURNING id, name, salary"}},
+		"remove":  {SQL: []string{"DELETE FROM people WHERE id = $id RETURNING id, name, salary"}, Unfiltered: true},
 	} {
 		if def.SQL == nil || w.kind != onMySQL {
 			check(w.node.Mutation(tidewire.Mutation{Name: name, Guard: tidewire.Public, Write: &def}))

@@ -51,7 +51,7 @@ func TestReturningIsCheckedAgainstTheSchema(t *testing.T) {
 		}
 		for sql, want := range cases {
 			w.serveStaff(ownPayroll)
-			name := w.declare(tidewire.Write{SQL: []string{sql}})
+			name := w.declare(tidewire.Write{SQL: []string{sql}, Unfiltered: true})
 			if got := w.post("bob", name, "", `{}`); strings.Contains(got, `"result"`) {
 				t.Errorf("%s: got %s, want no result", sql, got)
 			}

@@ -89,10 +89,10 @@ func TestResponsesTellIncludedRowsWithASharedKeyApart(t *testing.T) {
 func TestResponsesTellParentsWithASharedKeyApart(t *testing.T) {
 	testenv.Rare(t)
 	t.Parallel()
-	w := worldOfSharedKeys(t, "")
+	w := worldOfSharedKeys(t, "TRUE")
 	w.exec(`CREATE TABLE remarks (id integer PRIMARY KEY, stock text, note text);
 		INSERT INTO remarks VALUES (1, 'a', 'ann-1'), (2, 'A', 'bob-2')`)
-	check(w.node.Entity(tidewire.Entity{Name: "remark", From: "remarks"}))
+	check(w.node.Entity(tidewire.Entity{Name: "remark", From: "remarks", Visible: "TRUE"}))
 	onlyFirstTeam := func(_ context.Context, a tidewire.Access) error {
 		if !strings.Contains(string(a.Input), "1") {
 			return errors.New("another team")

@@ -219,6 +219,7 @@ func TestWhereEvaluatesNoHiddenRowAndWritesInKeyOrder(t *testing.T) {
 		w.exec(`UPDATE cards SET body = '1'; UPDATE cards SET owner = 'zoe', body = 'no JSON' WHERE id = 12`)
 		// Databases test a subquery last, and PostgreSQL alone can evaluate this policy.
 		e := tidewire.Entity{Name: "held", From: "cards", Visible: "owner = $actor.id OR EXISTS (SELECT 1 FROM members WHERE user_id = cards.owner)"}
+		e.Write = "TRUE"
 		parses := "body::int = 1"
 		switch w.kind {
 		case onSQLite:

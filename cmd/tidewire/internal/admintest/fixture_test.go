@@ -99,7 +99,7 @@ func withNode(t *testing.T, test func(*node), configure ...func(*tidewire.Option
 			n.Channel("broken", tidewire.ChannelOptions{Guard: guard(`int(actor.id) > 0`, celrules.ChannelActions)}),
 			n.Rule(tidewire.Rule{Name: "own", Args: []string{"org"}, Where: "$org = $actor.org OR $actor.role = 'admin'"}),
 			n.Query(tidewire.Query{Definition: query.Definition{Name: "cards", From: "public.cards", Visible: "own(org)"}, Guard: tidewire.Public}),
-			n.Query(tidewire.Query{Definition: query.Definition{Name: "card", From: "public.cards", Where: "id = $id"}, Guard: guard(`input.id == "1"`, celrules.QueryActions)}),
+			n.Query(tidewire.Query{Definition: query.Definition{Name: "card", From: "public.cards", Visible: "TRUE", Where: "id = $id"}, Guard: guard(`input.id == "1"`, celrules.QueryActions)}),
 		)
 		n.stop = app.Run(t, n.Run)
 		defer n.stop()

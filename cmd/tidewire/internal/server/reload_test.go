@@ -23,6 +23,8 @@ func changeEach(path string, v reflect.Value, f func(key string)) {
 		v.Set(reflect.Append(v, reflect.Zero(v.Type().Elem())))
 	case v.Kind() == reflect.Map:
 		v.Set(reflect.ValueOf(map[string]any{"app.x": "x"}))
+	case v.Kind() == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
 	case v.Kind() == reflect.Bool:
 		v.SetBool(!v.Bool())
 	case v.CanInt():
