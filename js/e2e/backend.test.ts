@@ -72,7 +72,7 @@ timing: {presence_grace: 100ms}
 channels:
   - {pattern: "room.{id}", guard: app, publish: app, state: app, presence: true, history: {size: 3},
      webhooks: [joined, left, occupied, vacated]}
-queries: [{name: notes, from: notes, where: id = $id, guard: app}]
+queries: [{name: notes, from: notes, visible: "TRUE", where: id = $id, guard: app}]
 mutations: [{name: checkout, call: /checkout, guard: app}]
 `)
   tw = createBackend({ url: server.url, key: KEY, timeoutMs: 25_000 })

@@ -29,8 +29,8 @@ database: \${DATABASE:-sqlite:unused.db}
 auth: {anonymous: true}
 entities:
   - {name: list, from: lists}
-  - {name: label, from: labels}
-  - {name: note, from: notes}
+  - {name: label, from: labels, visible: "TRUE"}
+  - {name: note, from: notes, visible: "TRUE"}
   - {name: card, from: cards, visible: org = $actor.org AND deleted_at IS NULL, writable: [list, pos, title, deleted_at]}
 queries:
   - name: cards

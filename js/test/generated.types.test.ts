@@ -144,7 +144,7 @@ expectTypeOf((backend: Backend) =>
         expectTypeOf(event.input.title).toEqualTypeOf<string>()
         expectTypeOf(event.result?.[0]?.id).toEqualTypeOf<number | undefined>()
       } else {
-        expectTypeOf(event.records[0]?.old?.secret).toEqualTypeOf<string | null | undefined>()
+        expectTypeOf(event.records[0]?.old?.org).toEqualTypeOf<number | null | undefined>()
       }
     },
   }),

@@ -67,7 +67,10 @@ func recordRuns(t *testing.T, dir, engine string, run func(deployment)) {
 // restoreDeployment opens what [recordDeployment] has left in dir.
 func restoreDeployment(t *testing.T, dir, engine string) deployment {
 	if engine == "postgres" {
-		return postgresDeployment(t, dir, restorePostgres(t, dir))
+		d := postgresDeployment(t, dir, restorePostgres(t, dir))
+		// This is the upgrade step for keys that can repeat. The stored records lack the column.
+		d.exec("ALTER TABLE projects ADD created_at timestamptz NOT NULL DEFAULT now()")
+		return d
 	}
 	return sqliteDeployment(t, dir)
 }

@@ -1,5 +1,5 @@
 entities:
-  - {name: turn, from: turns, writable: [chat, body]}
+  - {name: turn, from: turns, visible: "TRUE", writable: [chat, body]}
 queries:
   - {name: turns, entity: turn, where: chat = $chat, order: created_at DESC, page: {size: 50}, guard: authenticated}
 mutations:

@@ -1,6 +1,6 @@
 entities:
   - {name: task, from: tasks, visible: org = $actor.org, writable: [title, state, priority]}
-  - {name: tag, from: tags}
+  - {name: tag, from: tags, visible: "TRUE"}
 queries:
   - name: tasks
     entity: task

@@ -12,13 +12,13 @@ channels:
 durable_streams:
   - pattern: reply.{id}.{run}
     guard: authenticated
-    row: {entity: page, write: id IN WRITABLE page}
+    row: {entity: page, write: id IN WRITABLE page, never_reused: true}
     lease: 1h
     webhooks: [closed]
 documents:
   - pattern: page.{id}.{part}
     guard: authenticated
-    row: {entity: page, write: id IN WRITABLE page}
+    row: {entity: page, write: id IN WRITABLE page, never_reused: true}
     updates: page_updates
     columns: {part: part}
     webhooks: [changed]
@@ -26,7 +26,7 @@ entities:
   - {name: page, from: pages, visible: org = $actor.org, write: owner_id = $actor.id, writable: [title, votes]}
   - {name: item, from: items, visible: page_id IN VISIBLE page, write: page_id IN WRITABLE page, writable: [body]}
   - {name: marker, from: markers, visible: user_id = $actor.id, write: page_id IN VISIBLE page, writable: [seen]}
-  - {name: comment, from: comments}
+  - {name: comment, from: comments, visible: "TRUE"}
 queries:
   - {name: pages, entity: page, order: id, guard: authenticated}
   - {name: items, entity: item, order: id, guard: authenticated}

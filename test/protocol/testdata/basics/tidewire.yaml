@@ -68,4 +68,5 @@ mutations:
   - {name: deleteCard, entity: card, delete: true, guard: authenticated}
   - name: like
     sql: ["UPDATE cards SET likes = likes + 1 WHERE id = $id AND org = $actor.org RETURNING id, likes"]
+    unfiltered: true
     guard: authenticated

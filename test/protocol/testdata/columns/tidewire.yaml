@@ -16,9 +16,9 @@ queries:
 mutations:
   - {name: add, entity: person, insert: {id: $id, name: $name}, guard: authenticated}
   - {name: save, entity: person, upsert: {id: $id, name: $name}, guard: authenticated}
-  - {name: edit, entity: person, update: {name: $name, salary: $salary, owner: $owner, team: $team}, conflict: server-wins, guard: authenticated}
+  - {name: edit, entity: person, update: {name: $name, salary: $salary, owner: $owner, team: $team}, conflict: server-wins, accept: REFERENCE_UNCHECKED, guard: authenticated}
   - {name: raise, entity: person, increment: {salary: $by}, guard: authenticated}
   - {name: finish, steps: [{name: all, entity: person, each: $ids, key: {id: $item}, update: {done: 1}}], guard: authenticated}
   - {name: remove, entity: person, delete: true, guard: authenticated}
-  - {name: promote, sql: ["UPDATE people SET grade = grade + 1 WHERE id = $id RETURNING id, grade, salary"], guard: authenticated}
-  - {name: dismiss, sql: ["DELETE FROM people WHERE id = $id RETURNING id, phone, review"], guard: authenticated}
+  - {name: promote, sql: ["UPDATE people SET grade = grade + 1 WHERE id = $id RETURNING id, grade, salary"], unfiltered: true, guard: authenticated}
+  - {name: dismiss, sql: ["DELETE FROM people WHERE id = $id RETURNING id, phone, review"], unfiltered: true, guard: authenticated}

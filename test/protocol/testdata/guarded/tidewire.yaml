@@ -12,7 +12,7 @@ limits: {frame_bytes: 4096, queue_bytes: 150000, presence_bytes: 64, state_bytes
 channels:
   - pattern: project.{id}
     guard: authenticated
-    row: {entity: project, write: owner_id = $actor.id}
+    row: {entity: project, write: owner_id = $actor.id, never_reused: true}
     history: {size: 10, ttl: 24h}
   - {pattern: "builds.{project}.{build}", guard: authenticated, row: {entity: project, key: {id: project}}}
   - {pattern: "room.{id}", guard: authenticated, presence: true, webhooks: [joined, left, occupied, vacated]}
@@ -23,13 +23,13 @@ channels:
 durable_streams:
   - pattern: reply.{project}.{run}
     guard: authenticated
-    row: {entity: project, key: {id: project}, write: owner_id = $actor.id}
+    row: {entity: project, key: {id: project}, write: owner_id = $actor.id, never_reused: true}
 documents:
-  - {pattern: "page.{id}", guard: authenticated, row: {entity: page, write: owner_id = $actor.id}, updates: page_updates}
+  - {pattern: "page.{id}", guard: authenticated, row: {entity: page, write: owner_id = $actor.id, never_reused: true}, updates: page_updates}
 entities:
   - {name: project, from: projects, visible: id IN (SELECT project_id FROM members WHERE user_id = $actor.id)}
   - {name: page, from: pages, visible: project_id IN VISIBLE project}
-  - {name: comment, from: comments}
+  - {name: comment, from: comments, visible: "TRUE"}
   - {name: essay, from: essays}
 queries:
   - {name: threads, entity: page, order: id, include: {comments: {many: comment, by: page_id, order: id}}, guard: authenticated}

@@ -6,7 +6,7 @@ auth:
   jwt: {secret_env: TIDEWIRE_JWT_SECRET}
 backend_keys: [{name: backend, key_env: BACKEND_KEY}]
 documents:
-  - {pattern: "card.{id}", guard: authenticated, row: {entity: card, write: "TRUE"}, updates: edits, min_editor_version: 2}
+  - {pattern: "card.{id}", guard: authenticated, row: {entity: card, write: "TRUE", never_reused: true}, updates: edits, min_editor_version: 2}
 entities:
   - {name: card, from: cards, visible: org = $actor.org AND trashed = 0, writable: [title, lane, stock]}
 queries:

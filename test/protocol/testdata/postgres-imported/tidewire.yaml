@@ -7,7 +7,7 @@ sets:
   - {name: published, sql: SELECT id FROM posts WHERE day <= 'today', unfiltered: true}
 entities:
   - {name: note, from: notes, visible: owner = $actor.id, writable: [body, pinned], imported_policies: "2fd076305a56"}
-  - {name: post, from: posts}
+  - {name: post, from: posts, visible: "TRUE"}
 queries:
   - {name: notes, entity: note, order: id, guard: authenticated}
   - {name: past, sql: SELECT id FROM posts WHERE day < 'today', key: id, guard: authenticated}

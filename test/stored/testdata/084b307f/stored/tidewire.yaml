@@ -16,4 +16,4 @@ durable_streams:
 documents:
   - {pattern: "page.{id}", guard: authenticated, row: {entity: page, write: "TRUE"}, updates: page_updates}
 entities:
-  - {name: page, from: pages}
+  - {name: page, from: pages, visible: "TRUE"}

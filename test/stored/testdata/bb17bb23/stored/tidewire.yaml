@@ -14,4 +14,4 @@ durable_streams:
 documents:
   - {pattern: "page.{id}.{part}", guard: authenticated, row: {entity: page, write: "TRUE"}, updates: page_updates, columns: {part: part}}
 entities:
-  - {name: page, from: pages}
+  - {name: page, from: pages, visible: "TRUE"}
