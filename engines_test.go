@@ -30,7 +30,7 @@ var engineOwners = []string{
 var engineFeatures = []string{
 	"internal/node/keyreuse/*.go", "internal/node/keyreuse/*/*.go", "internal/db/sqlitelog/*.go",
 	"internal/node/documents/reuse_*.go", "node/objects/withheld*.go",
-	"live/write/internal/lineage/*.go", "live/write/audience*.go", "live/write/returning*.go",
+	"live/write/audience*.go", "live/write/returning*.go",
 	"live/query/admission*.go", "live/query/deny_list*.go", "live/internal/candidates/*.go",
 	"live/internal/plans/admission*.go", "internal/db/exposure/*.go", "internal/narrowing/*.go",
 }
