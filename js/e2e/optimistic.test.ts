@@ -15,9 +15,9 @@ CREATE TABLE slots (id text PRIMARY KEY, starts ${time} NOT NULL UNIQUE, label t
 const CONFIG = `
 entities:
   - {name: ticket, from: tickets, writable: [title]}
-  - {name: tally, from: tickets, columns: [votes]}
-  - {name: note, from: notes, visible: ticket IN (SELECT id FROM tickets WHERE title <> $actor.id), writable: [ticket, body]}
-  - {name: like, from: likes}
+  - {name: tally, from: tickets, visible: "TRUE", columns: [votes]}
+  - {name: note, from: notes, visible: ticket IN (SELECT id FROM tickets WHERE title <> $actor.id), write: "TRUE", writable: [ticket, body]}
+  - {name: like, from: likes, visible: "TRUE"}
   - {name: slot, from: slots, writable: [starts, label]}
 queries:
   - name: tickets
@@ -40,8 +40,8 @@ queries:
   - {name: labels, entity: slot, group: label, values: {n: count(*)}, order: n, guard: public}
 mutations:
   - {name: create, entity: ticket, insert: {id: $id, title: $title}, guard: public}
-  - {name: rename, entity: ticket, update: {title: $title}, conflict: server-wins, guard: public}
-  - {name: drop, entity: ticket, delete: true, guard: public}
+  - {name: rename, entity: ticket, update: {title: $title}, conflict: server-wins, accept: ACCESS_ESCALATION, guard: public}
+  - {name: drop, entity: ticket, delete: true, accept: ACCESS_ESCALATION, guard: public}
   - {name: addNote, entity: note, insert: {ticket: $ticket, body: $body}, guard: public}
   - {name: editNote, entity: note, update: {ticket: $ticket, body: $body}, guard: public}
   - name: like

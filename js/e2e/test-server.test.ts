@@ -34,9 +34,9 @@ mutations:
 channels:
   - {pattern: "ticket.{id}", guard: public, row: {entity: ticket, write: $actor.role = 'editor'}}
 durable_streams:
-  - {pattern: "reply.{id}", guard: public, row: {entity: ticket}}
+  - {pattern: "reply.{id}", guard: public, row: {entity: ticket, never_reused: true}}
 documents:
-  - {pattern: "note.{id}", guard: public, updates: notes, row: {entity: ticket, write: $actor.role = 'editor'}}
+  - {pattern: "note.{id}", guard: public, updates: notes, row: {entity: ticket, write: $actor.role = 'editor', never_reused: true}}
 `
 const schema = (key: string, bytes: string) => `
 CREATE TABLE agents (name TEXT NOT NULL, desk TEXT NOT NULL, PRIMARY KEY (name, desk));
