@@ -181,6 +181,8 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY AUTOINCREMENT, bo
 	CREATE TABLE chat_members (chat INTEGER, user_id TEXT, PRIMARY KEY (chat, user_id));
 	CREATE TABLE chat_messages (id TEXT PRIMARY KEY, chat INTEGER, position INTEGER, author TEXT, body TEXT, created_at TEXT);
 	CREATE TABLE likes (post INTEGER, member TEXT, PRIMARY KEY (post, member));
+	CREATE TABLE countries (id INTEGER PRIMARY KEY, name TEXT);
+	CREATE TABLE files (id INTEGER PRIMARY KEY, owner TEXT, name TEXT, content_hash TEXT);
 	INSERT INTO cards VALUES (1, 7, 'acme', 'ann', 'a,b', 'one', 1, 0, 'x', 'todo', 0)`
 
 // usesMembership matches the examples that may rest on the entities of the permissions guide.

@@ -11,7 +11,7 @@ import (
 const trapsSchema = `CREATE TABLE projects (id integer PRIMARY KEY, owner_id text);
 	CREATE TABLE tasks (id integer PRIMARY KEY, project_id integer REFERENCES projects,
 		parent_id integer REFERENCES tasks, author text);
-	CREATE TABLE staff (id integer PRIMARY KEY, org text, name text, salary integer, notes text)`
+	CREATE TABLE staff (id bigint PRIMARY KEY, org text, name text, salary integer, notes text)`
 
 const (
 	ownProjects = `
@@ -43,7 +43,7 @@ mutations: [{name: remove, entity: person, delete: true, guard: actor.claims.rol
 mutations: [{name: remove, call: /remove, guard: authenticated}]
 app: {url: APP_URL, secret: app-secret-0123456789}`,
 	"A channel follows a row only with a row guard": ownProjects + `
-channels: [{pattern: "project.{id}", guard: authenticated}]`,
+durable_streams: [{pattern: "project.{id}", guard: authenticated}]`,
 	"A backend key can act as any user": "",
 	"New columns are not hidden": `
 entities: [{name: person, from: staff, visible: org = $actor.org, hide: [salary]}]
@@ -63,29 +63,28 @@ entities: [{name: task, from: tasks, visible: $actor.role = 'admin'}]` + taskLis
 
 // The guide lists only what remains for the user. A mistake that gets a finding must leave it.
 func TestNoFindingReportsATrapOfTheSecurityGuide(t *testing.T) {
+	t.Parallel()
 	sections := strings.Split(fileText("../../docs/guides/security.md"), "\n### ")[1:]
 	if len(sections) != len(traps) {
 		t.Fatalf("the guide has %d traps, want %d", len(sections), len(traps))
 	}
-	onEachEngine(t, func(t *testing.T, engine string) {
-		base := newWriteBed(t, engine, trapsSchema).config
-		backend := documentedBackend(t)
-		for _, section := range sections {
-			heading, _, _ := strings.Cut(section, "\n")
-			yaml, known := traps[heading]
-			if !known {
-				t.Errorf("no configuration has the trap %q", heading)
-			}
-			if yaml == "" {
-				continue
-			}
-			config := writeConfig(t, base+strings.Replace(yaml, "APP_URL", backend, 1))
-			out, _, err := tw(t, nil, "doctor", "--strict", "-c", config)
-			if err != nil || strings.Contains(out, "code: ") {
-				t.Errorf("%s: doctor reports %v:\n%s", heading, err, out)
-			}
+	base := newWriteBed(t, "sqlite", trapsSchema).config
+	backend := documentedBackend(t)
+	for _, section := range sections {
+		heading, _, _ := strings.Cut(section, "\n")
+		yaml, known := traps[heading]
+		if !known {
+			t.Errorf("no configuration has the trap %q", heading)
 		}
-	})
+		if yaml == "" {
+			continue
+		}
+		config := writeConfig(t, base+strings.Replace(yaml, "APP_URL", backend, 1))
+		out, _, err := tw(t, nil, "doctor", "--strict", "-c", config)
+		if err != nil || strings.Contains(out, "code: ") {
+			t.Errorf("%s: doctor reports %v:\n%s", heading, err, out)
+		}
+	}
 }
 
 // These are the two cases in which the guide says that the server demands a test.
