@@ -139,7 +139,8 @@ func TestGrantsOfTheAnonymousRoleAreReportedOnlyWhereItGetsRows(t *testing.T) {
 	t.Parallel()
 	const popular = "SELECT id, (SELECT count(*) FROM likes WHERE doc = d.id) AS n FROM docs d"
 	d := newDatabase(t, likes+policy("docs", "true"))
-	decl := docs(sql("popular", popular), signedIn(sql("members", popular)))
+	members := signedIn(docKeys("members", "id IN (SELECT doc FROM likes)"))
+	decl := docs(sql("popular", popular), members)
 	s := d.serve(decl)
 	wantWarnings(t, s, "query popular"+anonymousRole)
 	for _, w := range s.RowSecurityWarnings() {

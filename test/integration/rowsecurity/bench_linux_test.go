@@ -47,6 +47,7 @@ func newAudience(b *testing.B, rule string, include map[string]query.Include) *a
 	if rule == "hand-written" {
 		using = "true"
 		entity = tidewire.Entity{Name: "docs", From: "docs", Visible: "EXISTS (SELECT 1 FROM members m WHERE m.team = docs.team AND m.who = $actor.id)"}
+		entity.Unfiltered = true
 	}
 	a := &audience{database: newDatabase(b, crowd+policy("docs", using)), lastID: 100_000}
 	quiet := slog.New(slog.DiscardHandler)

@@ -150,6 +150,26 @@ func (d *database) serve(decl declarations) *server {
 	return serve(d.t, postgres.Options{URL: d.url}, decl)
 }
 
+// serveThenSecure starts a node with declarations that get past the policies of some tables. A node
+// refuses to start with those, so the tables get their row-level security while it runs.
+func (d *database) serveThenSecure(decl declarations, tables ...string) *server {
+	alter := func(action string) {
+		for _, table := range tables {
+			d.exec("ALTER TABLE " + table + " " + action + " ROW LEVEL SECURITY")
+		}
+	}
+	alter("DISABLE")
+	s := d.serve(decl)
+	testenv.Eventually(d.t, "the node has started", func() bool {
+		response := must(http.Get(s.url + "/readyz"))
+		defer response.Body.Close()
+		return response.StatusCode == http.StatusOK
+	})
+	alter("ENABLE")
+	check(s.RefreshRowSecurity(d.t.Context()))
+	return s
+}
+
 func serve(t testing.TB, o postgres.Options, decl declarations) *server {
 	o.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	s := &server{t: t, db: app.OpenPostgres(t, o)}

@@ -223,7 +223,7 @@ func TestGrantsOfUnusualTablesApply(t *testing.T) {
 			"DO $$ BEGIN EXECUTE format('ALTER DATABASE %I OWNER TO viewer', current_database()); END $$",
 		}},
 		"new column": {"GRANT SELECT (id, doc, other, body)" + everyone, fromCase(query.Definition{Name: "q"}, "*"), []string{
-			"ALTER TABLE back.notes ADD secret int; UPDATE back.notes SET secret = 1", "GRANT SELECT (secret)" + everyone,
+			"ALTER TABLE back.notes ADD extra int; UPDATE back.notes SET extra = 1", "GRANT SELECT (extra)" + everyone,
 		}},
 		"view without a table": {"CREATE VIEW back.rates AS SELECT 1 AS doc", viewCase("back.rates"), []string{
 			"GRANT SELECT ON back.rates TO anon",

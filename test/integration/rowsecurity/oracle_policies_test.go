@@ -11,7 +11,7 @@ import (
 var (
 	simpleConditions = []string{
 		"owner = auth.uid()", "(SELECT auth.uid()) = owner", "status = 'open'", "status <> 'locked'", "points > 3", "true",
-		"auth.jwt() ->> 'plan' = 'pro'", "team = (auth.jwt() -> 'app' ->> 'team')::int", "secret = 'a'",
+		"auth.jwt() ->> 'plan' = 'pro'", "team = (auth.jwt() -> 'app' ->> 'team')::int", "memo = 'a'",
 		"private.is_member(team)", "team IN (SELECT my_teams())", "EXISTS (SELECT FROM members m WHERE m.team = @.team AND m.rank > 0)",
 		"has_rank(team)", "has_rank(team, 2)", "counted(team)", "(SELECT count(*) FROM members m WHERE m.team = @.team) > 1",
 		"CASE WHEN points > 4 THEN owner = auth.uid() ELSE private.is_member(team) END", "coalesce(auth.jwt() ->> 'plan', 'free') <> 'pro'",
@@ -26,7 +26,7 @@ var (
 	proceduralConditions = []string{
 		"inherited(team)", "whole_row(team)", "team ~>~> 0", "id % 3 <> 0",
 		"EXISTS (SELECT FROM leads l WHERE l.team = @.team AND l.who = auth.uid())", "current_user = 'anon'",
-		"length(secret) = 1", "NOT is_revoked()", "auth.jwt() ->> 'role' <> 'guest'", "auth.role() NOT IN ('guest', 'viewer')",
+		"length(memo) = 1", "NOT is_revoked()", "auth.jwt() ->> 'role' <> 'guest'", "auth.role() NOT IN ('guest', 'viewer')",
 		`NOT auth.jwt() @> '{"jti": "t1"}'`, "team = cached_team('app.local', true)", "team = cached_team('app.session', false)",
 	}
 	// PostgreSQL evaluates these, and their reads of members are tied to the actor or to the row.
@@ -154,7 +154,7 @@ func (g generator) values() object {
 	}
 	all := object{
 		"team": oneOf[any](g.Rand, 1, 1, 2, 3, 4, nil), "owner": g.someone(), "status": oneOf(g.Rand, "open", "open", "done", "locked"),
-		"points": oneOf[any](g.Rand, g.IntN(9), g.IntN(9), nil), "secret": oneOf[any](g.Rand, "a", "it's", nil),
+		"points": oneOf[any](g.Rand, g.IntN(9), g.IntN(9), nil), "memo": oneOf[any](g.Rand, "a", "it's", nil),
 	}
 	if g.table == "notes" {
 		all["task_id"] = g.IntN(oracleRows / 2)

@@ -100,7 +100,7 @@ func TestPoliciesOfOtherTablesApplyWhateverThePlan(t *testing.T) {
 					decl.queries = append(decl.queries, cases[i].query)
 				}
 			}
-			s := d.serve(decl)
+			s := d.serveThenSecure(decl, "secrets", "doc_tags")
 			u := s.user(1)
 			var results []*result
 			for _, c := range cases {
@@ -210,6 +210,18 @@ func TestSQLWithRowSecurityKeepsWhatAnEntityHides(t *testing.T) {
 	}
 }
 
+func TestSQLWithRowSecurityReadsAroundAnEntityThatHidesNothing(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, views+policy("docs", "true")+policy("secrets", "true"))
+	open := tidewire.Entity{Name: "secrets", From: "secrets", RowSecurity: true, Visible: "TRUE"}
+	s := d.serve(declarations{entities: []tidewire.Entity{open}, queries: []tidewire.Query{
+		asRole("schema", "SELECT id FROM public.secrets ORDER BY id"),
+		asRole("function", "SELECT id FROM secrets_of(1)"),
+	}})
+	s.user(1).follow("schema", nil).wantIDs("1 2")
+	s.user(1).follow("function", nil).wantIDs("1")
+}
+
 // wantWarnings compares the beginnings of the warnings.
 func wantWarnings(t *testing.T, s *server, want ...string) {
 	t.Helper()
@@ -261,8 +273,8 @@ func TestDeclarationsThatGetPastAPolicyAreNamed(t *testing.T) {
 			"harmless":     {SQL: []string{"DELETE FROM tags"}},
 		},
 	}
-	s := d.serve(decl)
-	s.user(1).follow("view", nil).wantIDs("1 2") // a warning changes nothing
+	s := d.serveThenSecure(decl, "docs", "secrets")
+	s.user(1).follow("view", nil).wantIDs("1 2") // A node that already runs only warns.
 	const code = " ROW_SECURITY_BYPASSED: "
 	wantWarnings(t, s,
 		"entity docs"+code+"it reads and writes public.docs past its policies",
@@ -282,6 +294,7 @@ func TestDeclarationsThatGetPastAPolicyAreNamed(t *testing.T) {
 func TestTableWithoutAPolicyGetsNoWarningWithoutRowSecurity(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, secrets+policy("docs", "true"))
-	s := d.serve(declarations{entities: []tidewire.Entity{{Name: "docs", From: "docs"}, {Name: "links", From: "doc_tags"}}})
+	entities := []tidewire.Entity{{Name: "docs", From: "docs"}, {Name: "links", From: "doc_tags"}}
+	s := d.serveThenSecure(declarations{entities: entities}, "docs")
 	wantWarnings(t, s, "entity docs ROW_SECURITY_BYPASSED")
 }

@@ -223,11 +223,11 @@ func TestOtherKindsOfQueriesApplyThePolicies(t *testing.T) {
 func TestQueryThatTheRoleWouldWidenOrCannotRunFailsAlone(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, teams+policy("docs", "opaque(team)")+"REVOKE ALL ON docs FROM authenticated; GRANT SELECT (id, team) ON docs TO authenticated")
-	s := d.serve(docs(
+	s := d.serveThenSecure(docs(
 		over("docs", query.Definition{Name: "negation", Visible: "NOT EXISTS (SELECT 1 FROM members m WHERE m.team = docs.team)"}),
 		over("docs", query.Definition{Name: "filter", Where: "title = 'a'"}),
 		over("docs", query.Definition{Name: "order", Order: "title"}),
-	))
+	), "members")
 	s.user(1).follow("docs", nil).wantIDs("1")
 	for name, want := range map[string]string{"negation": "could allow too much", "filter": "may not read public.docs.title", "order": "may not read"} {
 		if _, err := s.CompiledQuery(t.Context(), name); !errors.Is(err, live.ErrRefused) || !strings.Contains(err.Error(), want) {

@@ -39,10 +39,14 @@ func TestRoleAddsNoRoundTripToAWrite(t *testing.T) {
 	decl := declarations{writes: map[string]tidewire.Write{}}
 	for name, e := range map[string]tidewire.Entity{"rule": {Visible: member}, "role": {RowSecurity: true}, "both": {Visible: member, RowSecurity: true}} {
 		e.Name, e.From, e.Writable = name, "docs", []string{"title"}
+		e.Unfiltered = e.Visible != ""
 		decl.entities = append(decl.entities, e)
 		decl.writes["insert "+name] = tidewire.Write{Entity: name, Insert: object{"id": "$id", "team": 1}}
 		decl.writes["update "+name] = tidewire.Write{Entity: name, Update: object{"title": "a"}}
-		decl.writes["sql "+name] = tidewire.Write{RowSecurity: e.RowSecurity, SQL: []string{"UPDATE docs SET title = 'b' WHERE id = $id"}}
+		decl.writes["sql "+name] = tidewire.Write{
+			RowSecurity: e.RowSecurity, Unfiltered: !e.RowSecurity,
+			SQL: []string{"UPDATE docs SET title = 'b' WHERE id = $id"},
+		}
 		decl.writes["delete "+name] = tidewire.Write{Entity: name, Delete: true}
 	}
 	var trips atomic.Int64

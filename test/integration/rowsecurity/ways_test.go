@@ -144,7 +144,8 @@ var ways = []way{
 	{name: "rule of an entity", query: list("ruled"), exception: "A subquery in the rule of an entity", past: everyRule},
 	// If hidden rows did not count, the condition would allow more.
 	{
-		name: "deny list", query: over("shelf", query.Definition{Visible: "NOT " + isDocument}), oracle: "SELECT id FROM shelf WHERE NOT " + isDocument,
+		name: "deny list", query: unfiltered(over("shelf", query.Definition{Visible: "NOT " + isDocument})),
+		oracle:    "SELECT id FROM shelf WHERE NOT " + isDocument,
 		exception: "A negated subquery", past: everyRule,
 	},
 	// These two say that they read whole tables. PostgreSQL still filters a statement that it
@@ -176,20 +177,22 @@ func libraryUnder(t *testing.T, rule string) (*database, *server) {
 	case handWritten:
 		entity.RowSecurity = false
 		entity.Visible = "team IS NULL OR team IN (SELECT team FROM members WHERE who = $actor.id)"
+		entity.Write = "TRUE"
 	}
 	d := newDatabase(t, library+policy("docs", using))
 	const touchAll = "UPDATE docs SET touched = 1 WHERE id IN (SELECT id FROM docs ORDER BY id FOR NO KEY UPDATE) RETURNING id"
 	guard := &tidewire.RowGuard{Entity: "docs"}
+	ruled := tidewire.Entity{Name: "ruled", From: "shelf", Visible: isDocument, Unfiltered: true}
 	decl := declarations{
 		resultBytes: 1 << 20,
 		webhooks:    true,
-		entities:    []tidewire.Entity{entity, {Name: "shelf", From: "shelf"}, {Name: "ruled", From: "shelf", Visible: isDocument}},
+		entities:    []tidewire.Entity{entity, {Name: "shelf", From: "shelf"}, ruled},
 		sets:        []query.Set{{Name: "documents", SQL: "SELECT id FROM docs"}, {Name: "all_documents", SQL: "SELECT id FROM docs", Unfiltered: true}},
 		channels:    map[string]*tidewire.RowGuard{"doc.{id}": guard},
 		writes: map[string]tidewire.Write{
 			"touch":       {Entity: "docs", Update: object{"touched": 2}},
 			"as role":     {SQL: []string{touchAll}, RowSecurity: true},
-			"as Tidewire": {SQL: []string{touchAll}},
+			"as Tidewire": {SQL: []string{touchAll}, Unfiltered: true},
 		},
 		more: func(n *tidewire.Node) {
 			declareAnnouncing(n, "docs", "touched")
@@ -210,8 +213,11 @@ func libraryUnder(t *testing.T, rule string) (*database, *server) {
 		}
 		decl.queries = append(decl.queries, w.query)
 	}
+	if rule == handWritten {
+		return d, d.serveThenSecure(decl, "docs")
+	}
 	s := d.serve(decl)
-	if plan := s.plan("docs").Plan; rule != handWritten && plan != rule {
+	if plan := s.plan("docs").Plan; plan != rule {
 		t.Fatalf("the plan is %q, want %s", plan, rule)
 	}
 	return d, s

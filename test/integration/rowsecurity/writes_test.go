@@ -72,6 +72,7 @@ func TestRulesOfTheEntityNarrowThePolicies(t *testing.T) {
 	entity := secured("shops", "name", "commission")
 	entity.Visible, entity.Columns = "name <> 'hidden' AND author = $actor.id", []string{"name"}
 	entity.Write = "NOT EXISTS (SELECT 1 FROM frozen f WHERE f.id = shops.id)" // the role sees no row of frozen
+	entity.Unfiltered = true
 	u := d.serve(declarations{entities: []tidewire.Entity{entity}, queries: []tidewire.Query{list("shops")}, writes: shopWrites}).user(1)
 	if got, want := string(u.wantWrite("create", object{"id": 1, "name": "a"}, ok).Row), `{"id":1,"name":"a"}`; got != want {
 		t.Errorf("the row = %s, want %s", got, want)
@@ -153,7 +154,8 @@ func TestWriteRuleReadsAnEntityOnlyThroughItsPolicies(t *testing.T) {
 func TestNoPlanKeepsAnotherUsersValue(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, `CREATE FUNCTION me() RETURNS uuid IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN auth.uid(); END';
-		CREATE TABLE posts (id int PRIMARY KEY, owner uuid DEFAULT me())`)
+		CREATE TABLE posts (id int PRIMARY KEY, owner uuid DEFAULT me());
+		ALTER TABLE posts ENABLE ROW LEVEL SECURITY;`+policy("posts", "true"))
 	writes := map[string]tidewire.Write{"post": {Entity: "posts", Insert: object{"id": "$id"}}}
 	s := serve(t, postgres.Options{URL: d.url, Writes: 1}, declarations{entities: []tidewire.Entity{secured("posts")}, writes: writes})
 	ann := s.user(1)

@@ -3,7 +3,7 @@ CREATE TABLE members (id int PRIMARY KEY, team int NOT NULL, who uuid, rank int 
 CREATE TABLE teams (id int PRIMARY KEY, parent int);
 CREATE TABLE tasks (
   id int PRIMARY KEY, team int, owner uuid DEFAULT auth.uid(), status text COLLATE "C" NOT NULL DEFAULT 'open',
-  points int CHECK (points < 9), secret text, editor text DEFAULT auth.jwt() ->> 'plan');
+  points int CHECK (points < 9), memo text, editor text DEFAULT auth.jwt() ->> 'plan');
 CREATE TABLE notes (LIKE tasks INCLUDING ALL, task_id int);
 CREATE TABLE audit (entry text);
 CREATE VIEW leads AS SELECT m.team, m.who FROM members m WHERE m.rank > 1;
