@@ -23,7 +23,7 @@ import (
 const guestSchema = `CREATE ROLE app LOGIN; CREATE ROLE owner LOGIN REPLICATION;
 	ALTER DATABASE postgres OWNER TO owner; GRANT ALL ON SCHEMA public TO owner; CREATE PUBLICATION tidewire; ALTER PUBLICATION tidewire OWNER TO owner;
 	SET ROLE owner;
-	CREATE TABLE projects (id int PRIMARY KEY);
+	CREATE TABLE projects (id int PRIMARY KEY, created_at timestamptz NOT NULL DEFAULT now());
 	CREATE TABLE members (project_id int, user_id text, PRIMARY KEY (user_id, project_id));
 	CREATE TABLE comments (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, project_id int NOT NULL, author text NOT NULL, body text NOT NULL);
 	CREATE INDEX ON comments (project_id, id);

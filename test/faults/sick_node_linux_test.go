@@ -40,7 +40,7 @@ queries:
   - {name: total, entity: note, where: page_id = $page, values: {notes: count(*)}, guard: public}
   - {name: plain, entity: page, where: id = $page, guard: public}
 mutations:
-  - {name: write, guard: public, sql: "INSERT INTO notes (page_id, text) VALUES ($page, $text)"}
+  - {name: write, guard: public, unfiltered: true, sql: "INSERT INTO notes (page_id, text) VALUES ($page, $text)"}
 documents:
   - {pattern: "page.{id}", guard: public, row: {entity: page, write: "TRUE"}, updates: edits}
 durable_streams:

@@ -100,7 +100,7 @@ func TestMySQLRefusesDataUnderAKeyThatMayComeBack(t *testing.T) {
 	db := openMySQL(t)
 	db.Exec("CREATE TABLE notes (id integer AUTO_INCREMENT PRIMARY KEY); INSERT INTO notes VALUES (7)")
 	declare := func(n *tidewire.Node, table string, neverReused bool) {
-		check(t, n.Entity(tidewire.Entity{Name: "owner", From: table}),
+		check(t, n.Entity(tidewire.Entity{Name: "owner", From: table, Visible: "TRUE"}),
 			n.Object("owner.{id}", tidewire.ObjectOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "owner", NeverReused: neverReused}}))
 	}
 	refused := must(tidewire.New(tidewire.Options{Database: db.Open(app.OpenOptions{}), Logger: quiet, DrainWindow: -1}))
