@@ -12,9 +12,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -39,12 +39,12 @@ func configOf(names ...string) string {
 
 type namedConfig struct{ name, config string }
 
-// withAndWithoutRules returns a configuration, and the same without its access rules.
+var visibleLine = regexp.MustCompile(`(?m)^( +)visible:.*$`)
+
+// withAndWithoutRules returns a configuration, and the same with all rows open to all users.
 func withAndWithoutRules(config string) []namedConfig {
-	lines := slices.DeleteFunc(strings.Split(config, "\n"), func(line string) bool {
-		return strings.HasPrefix(strings.TrimSpace(line), "visible:")
-	})
-	return []namedConfig{{"with", config}, {"without", strings.Join(lines, "\n")}}
+	open := visibleLine.ReplaceAllString(config, `${1}visible: "TRUE"`+"\n"+`${1}write: "TRUE"`)
+	return []namedConfig{{"with", config}, {"without", open}}
 }
 
 // tokenOf returns a user's credential, signed with the secret of config/common.yaml.

@@ -1,4 +1,4 @@
-# The issue tracker. Measurements without rules leave out the lines that start with "visible:".
+# The issue tracker. Measurements without rules replace the lines that start with "visible:".
 entities:
   - name: project
     from: project
@@ -9,8 +9,8 @@ entities:
   - name: comment
     from: comment
     visible: issue_id IN VISIBLE issue
-  - {name: person, from: person}
-  - {name: label, from: label}
+  - {name: person, from: person, visible: "TRUE"}
+  - {name: label, from: label, visible: "TRUE"}
 queries:
   - name: board
     entity: issue

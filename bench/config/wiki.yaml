@@ -4,7 +4,7 @@ backend_keys: [{name: bench, key: bench-admin-key-of-at-least-32-bytes, role: ad
 documents:
   - pattern: page.{id}
     guard: authenticated
-    row: {entity: page, write: id IN WRITABLE page}
+    row: {entity: page, write: id IN WRITABLE page, never_reused: true}
     updates: page_updates
 queries:
   # These four follow the open page.
