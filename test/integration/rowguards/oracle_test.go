@@ -56,6 +56,15 @@ func (f *follower) run(c *client) {
 			f.got = append(f.got, step)
 		}
 		f.mu.Unlock()
+		// A history whose key has been reused opens only when the feed has caught up.
+		if next.Type == "refused" && next.Code == "GUARD_FAILED" {
+			select {
+			case <-time.After(time.Duration(next.RetryAfterMs) * time.Millisecond):
+				c.ask(f.channel, withStandby)
+			case <-c.t.Context().Done():
+				return
+			}
+		}
 		if next.Type == "granted" {
 			c.ask(f.channel, withStandby)
 		}
