@@ -259,6 +259,7 @@ it('passes the names to local, send and undo of a generated mutation', async () 
 
   const note = { noteText: 'x', writtenAt: DUE }
   const forwarded = gen.postpone.with({
+    once: false,
     async send(input, { mutate }) {
       expect(input).toEqual({ listId: 1, dueAt: DUE })
       const { newNotes } = await mutate(gen.addNotes({ taskId: 1, noteList: [note] })).accepted

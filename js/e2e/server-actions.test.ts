@@ -30,8 +30,8 @@ async function send({ text }: { text: string }) {
   if (result.error) throw new TidewireError('MUTATION_REFUSED', { reason: result.error })
   return result.text
 }
-const ask = defineMutation('ask', { send })
-const askAndLeave = defineMutation('askAndLeave', { send, redirect: 'success' })
+const ask = defineMutation('ask', { send, once: false })
+const askAndLeave = defineMutation('askAndLeave', { send, once: false, redirect: 'success' })
 
 async function run() {
   const query = new URLSearchParams(location.search)
@@ -52,7 +52,7 @@ export default function Page() {
 }
 `
 
-// The page passes a form to an action with `once`, and stores the outcome.
+// The page passes a form to an action that is called once, and stores the outcome.
 const oncePage = `'use client'
 import { createClient, defineMutation } from 'tidewire'
 import { local } from 'tidewire/local'
@@ -61,7 +61,7 @@ import { formAction } from '../ask/actions'
 
 const withLocal = globalThis.location?.search === '?true'
 createClient({ url: process.env.NEXT_PUBLIC_TIDEWIRE_URL ?? '', local: withLocal ? local() : undefined })
-const ask = defineMutation('ask', { send: (form: FormData) => formAction(form), once: true, redirect: 'success' })
+const ask = defineMutation('ask', { send: (form: FormData) => formAction(form), redirect: 'success' })
 
 export default function Page() {
   const write = useMutation(ask)

@@ -111,7 +111,7 @@ it("the server rejects a write bound to another tenant's claims", async () => {
 it('a write is sent by the tab that has its send function, in order', async () => {
   const [first, , last] = [await open(1), await open(1), await open(1)]
   const results = await last.evaluate(() => {
-    const lazy = page.defineMutation('lazy', { send: async () => 'sent here' })
+    const lazy = page.defineMutation('lazy', { once: false, send: async () => 'sent here' })
     return Promise.all([page.client.mutate(lazy({})).accepted, page.write('add', { title: 'a' }).accepted])
   })
   expect(results).toMatchObject(['sent here', { id: expect.any(Number), title: 'a' }])
@@ -164,7 +164,8 @@ it.each([
   await tab.route(/mutations/, async (route) => {
     if (!route.request().postData()?.includes('"rebase"') || ++batches !== 2) return route.continue()
     if (event === 'a lost response') return route.fetch().then(() => route.abort())
-    if (event === 'an older server') return route.fulfill({ status: 400, json: { status: 400, code: 'BODY_INVALID' } })
+    const json = { status: 400, code: 'BODY_INVALID', fix: '' }
+    if (event === 'an older server') return route.fulfill({ status: 400, json })
     // A value that a later edit has too, which must not pass for the user's own.
     if (event === "another user's edit") sql("UPDATE cards SET title = '27'")
     return route.continue()

@@ -68,7 +68,7 @@ export interface MutationHook<Input, Result = unknown> {
   (...input: object extends Input ? [input?: Input] : [input: Input]): Writing<Result>
   /** One has no answer yet. */
   readonly pending: boolean
-  /** Why the last one was refused. With `once`, it is whatever the `send` function threw. */
+  /** Why the last one was refused. It is whatever `send` threw, unless that has `once: false`. */
   readonly error: TidewireError | undefined
 }
 

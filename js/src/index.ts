@@ -58,6 +58,7 @@ export {
   type MutationExtension,
   type MutationOptions,
   type MutationRef,
+  type OnceContext,
   type SendContext,
   type SendContextWithMutate,
   type ValidatingMutation,

@@ -4,10 +4,17 @@ import { writeDirectly } from './write/direct.js'
 import { type AnyEntities, type EntityTx, entityTx } from './write/entity-tx.js'
 import { validate } from './write/input.js'
 import { register } from './write/registry.js'
-import type { Tx } from './write/tx.js'
-import type { AnyOptions, MutationOptions, Writing } from './write/types.js'
+import type { Columns, Tx } from './write/tx.js'
+import type { AnyOptions, CommonOptions, MutationOptions, SendOptions } from './write/types.js'
+import type { Writing } from './write/types.js'
 
-export type { MutationOptions, SendContext, SendContextWithMutate, Writing } from './write/types.js'
+export type {
+  MutationOptions,
+  OnceContext,
+  SendContext,
+  SendContextWithMutate,
+  Writing,
+} from './write/types.js'
 
 /** A write with its input, and the type of its result. */
 export interface MutationRef<Result = unknown> {
@@ -28,11 +35,11 @@ export interface MutationDefinition<Input = never, Result = unknown> {
 }
 
 /** Options that an application adds to a mutation. */
-export interface MutationExtension<Input, Result, Entities = AnyEntities>
-  extends Omit<MutationOptions<Input, Result>, 'local' | 'write' | 'steps' | 'input' | '_extends' | '_names'> {
-  /** An optimistic update. It runs after the generated one, if there is one. */
-  readonly local?: ((tx: EntityTx<Entities>, input: Input) => void) | undefined
-}
+export type MutationExtension<Input, Result, Entities = AnyEntities> = SendOptions<Input, Result> &
+  Omit<CommonOptions<Input>, 'local' | 'write' | 'steps' | 'input' | '_extends' | '_names'> & {
+    /** An optimistic update. It runs after the generated one, if there is one. */
+    readonly local?: ((tx: EntityTx<Entities>, input: Input) => void) | undefined
+  }
 
 /** A mutation to which an application can add options. */
 export interface ExtensibleMutation<Input = never, Result = unknown, Entities = AnyEntities>
@@ -55,10 +62,19 @@ export interface ValidatingMutation<Input = never, Result = unknown, Entities = 
  *
  * ```ts
  * const addCard = defineMutation<{ list: number; title: string }>('addCard')
- * await client.mutate(addCard({ list: 7, title: 'x' })).accepted
+ * await client.mutate(addCard({ list: 7, title: 'x' }))
  * ```
  */
-export function defineMutation<Input = Readonly<Record<string, unknown>>, Result = unknown, Entities = AnyEntities>(
+export function defineMutation<Input = Columns, Result = unknown, Entities = AnyEntities>(
+  mutation: string,
+): ValidatingMutation<Input, Result, Entities>
+// With an optional parameter, TypeScript would infer no types for a `send` that has no `once`.
+/** Defines a mutation with options, such as an optimistic update or an endpoint to call. */
+export function defineMutation<Input = Columns, Result = unknown, Entities = AnyEntities>(
+  mutation: string,
+  options: MutationOptions<Input, Result>,
+): ValidatingMutation<Input, Result, Entities>
+export function defineMutation<Input, Result, Entities>(
   mutation: string,
   options: MutationOptions<Input, Result> = {},
 ): ValidatingMutation<Input, Result, Entities> {
@@ -71,7 +87,7 @@ export function defineMutation<Input = Readonly<Record<string, unknown>>, Result
       ...options,
       ...more,
       ...(local && { local: (tx: Tx, input: Input) => local(entityTx(tx), input), _extends: true }),
-    })
+    } as MutationOptions<Input, Result>)
   const definition = (input = {}) => ({ mutation, input, _write, _options: options })
   const invalidFields = (input: unknown) => validate(options.input, input)
   return Object.assign(definition, { mutation, options, with: extend, validate: invalidFields }) as never

@@ -135,3 +135,10 @@ export async function settle(): Promise<void> {
 export function snapshot(channel: string, version: number, ids: readonly string[], total = ids.length): PresenceFrame {
   return { type: 'presence', channel, version, total, snapshot: ids.map((id) => ({ id, sessions: [`s-${id}`] })) }
 }
+
+/** The server's response to a single write that it has applied. */
+export const successResponse = (result: unknown) => Response.json({ result, now: Date.now() })
+
+/** The server's response to a request that it rejects. */
+export const problemResponse = (status: number, problem: object) =>
+  Response.json({ fix: '', ...problem, status }, { status })

@@ -5,6 +5,7 @@ import type { Columns } from '../src/local/index.js'
 import { normalize } from '../src/write/input.js'
 import type { InputRule } from '../src/write/input-values.js'
 import { temporary } from '../src/write/keys.js'
+import { problemResponse } from './fake.js'
 import { Shop } from './shop.js'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -54,7 +55,7 @@ it.each([true, false])('passes on the fields of a stricter server (local: %s)', 
   const page = shop.open(withLocal)
   await shop.run()
   const error = { status: 400, code: 'INPUT_INVALID', fields }
-  shop.intercept = () => (withLocal ? Response.json({ results: [{ error }] }) : Response.json(error, { status: 400 }))
+  shop.intercept = () => (withLocal ? Response.json({ results: [{ error }] }) : problemResponse(400, error))
   const rejection = page.client.mutate(setTally({ name: 'new' })).accepted.catch((thrown) => thrown)
   await shop.run()
   expect(await rejection).toMatchObject({ code: 'INPUT_INVALID', fields })

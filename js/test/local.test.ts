@@ -10,7 +10,7 @@ import type { OutboxStorage } from '../src/local/write.js'
 import { compareRows, match } from '../src/match/index.js'
 import { fromSnapshot } from '../src/query/list.js'
 import { Backend, order, type Task, where } from './backend.js'
-import { settle, World } from './fake.js'
+import { problemResponse, settle, successResponse, World } from './fake.js'
 import { memoryOutbox } from './outbox.js'
 import { generator } from './random.js'
 import { Table } from './table.js'
@@ -206,6 +206,7 @@ describe('what a page writes', () => {
     let answer!: (response: Response) => void
     const own = defineMutation<{ id: number; title: string }>('own', {
       local: (tx, { id, title }) => tx.update('task', id, { title }),
+      once: false,
       send(_, { key }) {
         keys.push(key)
         return new Promise<Response>((resolve) => (answer = resolve))
@@ -237,7 +238,7 @@ describe('what a page writes', () => {
     new World().client.mutate(defineMutation<{ id?: number }>('50% off/new?')())
     await settle()
     expect(backend.requests[0]?.path).toBe('/v1/mutations/50%25%20off%2Fnew%3F')
-    backend.requests[0]?.answer(Response.json({}))
+    backend.requests[0]?.answer(successResponse(null))
   })
 
   // Shows L23.
@@ -254,15 +255,15 @@ describe('what a page writes', () => {
     const write = client.mutate(edit({ id: 1, title: 'x' }))
     for (const [status, code] of [[404, 'NOT_FOUND'], [405, 'METHOD_NOT_ALLOWED']] as const) {
       await nextRequest(backend)
-      backend.requests.shift()?.answer(Response.json({ code }, { status }))
+      backend.requests.shift()?.answer(problemResponse(status, { code }))
     }
     await nextRequest(backend)
     expect(backend.requests).toHaveLength(1)
-    backend.requests.shift()?.answer(Response.json(kept ? { results: [{ result: 7 }] } : { result: 7 }))
+    backend.requests.shift()?.answer(kept ? Response.json({ results: [{ result: 7 }] }) : successResponse(7))
     expect(await write.accepted).toBe(7)
 
     // An endpoint of the application has its own reasons.
-    const own = defineMutation('own', { send: async () => Response.json({ code: 'NOT_FOUND' }, { status: 404 }) })
+    const own = defineMutation('own', { once: false, send: async () => Response.json({ code: 'NOT_FOUND' }, { status: 404 }) })
     await expect(client.mutate(own({})).accepted).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
@@ -981,7 +982,7 @@ describe('what a page writes', () => {
     const plain = new World({ token: () => token })
     const first = await plain.connect({ actor: 'ann', expiresInMs: 100_000, heartbeatMs: 1e9 })
     onTestFinished(plain.client.close)
-    const sent = () => backend.requests.splice(0).map(({ headers, answer }) => (answer(Response.json({ code: 'SOCKET_UNAUTHENTICATED' }, { status: 401 })), headers['Authorization']))
+    const sent = () => backend.requests.splice(0).map(({ headers, answer }) => (answer(problemResponse(401, { code: 'SOCKET_UNAUTHENTICATED' })), headers['Authorization']))
     // Bob logs in on another page, without a word to this one, which renews its token.
     token = 'bob'
     await vi.advanceTimersByTimeAsync(95_000)
@@ -1012,7 +1013,7 @@ describe('what a page writes', () => {
     world.client.mutate(edit({ id: 0, title: 'of Ann' })).settled.catch(() => {})
     await settle()
     token = 'bob'
-    backend.requests.shift()?.answer(Response.json({ code: 'SOCKET_UNAUTHENTICATED' }, { status: 401 }))
+    backend.requests.shift()?.answer(problemResponse(401, { code: 'SOCKET_UNAUTHENTICATED' }))
     await vi.advanceTimersByTimeAsync(5000)
     expect(backend.requests).toEqual([])
     await world.accept({ actor: 'bob', heartbeatMs: 1e9 })
@@ -1033,7 +1034,7 @@ describe('what a page writes', () => {
     await settle()
     const sent = () => backend.requests.map(({ headers, body }) => [headers['Authorization'], body.mutations.length])
     expect(sent()).toEqual([['Bearer t1', 0]])
-    backend.requests.shift()?.answer(Response.json({ code: 'SOCKET_UNAUTHENTICATED' }, { status: 401 }))
+    backend.requests.shift()?.answer(problemResponse(401, { code: 'SOCKET_UNAUTHENTICATED' }))
     await vi.advanceTimersByTimeAsync(500)
     expect(sent()).toEqual([])
     await world.accept({ actor: 'ann' })
@@ -1072,7 +1073,7 @@ describe('what a page writes', () => {
     const [request] = backend.requests
     // The server refuses a time before now.
     expect(request?.body).toEqual({ input: { id: 0, title: 'x' } })
-    request?.answer(Response.json({ result: 7 }))
+    request?.answer(successResponse(7))
     expect(await accepted).toBe(7)
   })
 
@@ -1091,7 +1092,7 @@ describe('what a page writes', () => {
     await world.accept({ actor: 'ann' })
     await nextRequest(backend)
     expect(backend.requests.map(({ headers }) => headers['Authorization'])).toEqual(['Bearer t2'])
-    backend.requests.shift()?.answer(Response.json({ result: 7 }))
+    backend.requests.shift()?.answer(successResponse(7))
     expect(await write.accepted).toBe(7)
   })
 

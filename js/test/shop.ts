@@ -1,7 +1,7 @@
 import { onTestFinished, vi } from 'vitest'
 import { defineMutation, type Writing } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
-import { type FakeSocket, World } from './fake.js'
+import { problemResponse, type FakeSocket, World } from './fake.js'
 import { sumOf } from './table.js'
 
 const line = { of: 'line', key: ['ord', 'item'] }
@@ -205,9 +205,9 @@ export class Shop {
     await travel()
     if (this.loseResponse()) throw new TypeError('Failed to fetch')
     const [first] = results
-    return mutations
-      ? Response.json({ results, ...(this.canRebase && { canRebase: true }) })
-      : Response.json(first?.error ?? first, { status: first?.error?.status ?? 200 })
+    if (mutations) return Response.json({ results, ...(this.canRebase && { canRebase: true }) })
+    if (first?.error) return problemResponse(first.error.status, first.error)
+    return Response.json({ result: null, now: Date.now(), ...first })
   }
 
   /** Adds to a tally, as this device or another one does. */

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { defineMutation } from '../src/index.js'
 import { local } from '../src/local/index.js'
+import { problemResponse } from './fake.js'
 import { sized } from './settings.js'
 import { editLine, Shop, track } from './shop.js'
 
@@ -84,7 +85,7 @@ it.each(['a lost response', 'an older server'])('applies alternating edits once 
     shop.intercept = (body) => {
       shop.canRebase = ++requests < 3
       const rejected = !shop.canRebase && body.includes('"rebase"')
-      return rejected ? Response.json({ code: 'BODY_INVALID' }, { status: 400 }) : undefined
+      return rejected ? problemResponse(400, { code: 'BODY_INVALID' }) : undefined
     }
   }
   expect([await unsaved(), values(), shop.applied.length]).toEqual([[], [56, 58, 57, 59], 60])

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { defineMutation } from '../src/index.js'
-import { World } from './fake.js'
+import { successResponse, World } from './fake.js'
 
 const delay = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const save = defineMutation<{ n: number; ms?: number }, number>('save')
@@ -13,7 +13,7 @@ beforeEach(() => {
     const { n, ms = 10 } = JSON.parse(body).input
     await delay(ms)
     saved.push(n)
-    return Response.json({ result: n })
+    return successResponse(n)
   })
 })
 afterEach(() => {
@@ -23,13 +23,14 @@ afterEach(() => {
 
 it('send functions that were queued together keep their order', async () => {
   const { client } = new World()
-  const slow = defineMutation<{ n: number }>('slow', { send: ({ n }) => delay(50 - n).then(() => saved.push(n)) })
+  const slow = defineMutation<{ n: number }>('slow', { once: false, send: ({ n }) => delay(50 - n).then(() => saved.push(n)) })
   for (const write of [slow({ n: 0 }), slow({ n: 1 }), save({ n: 2 })]) client.mutate(write)
   await vi.advanceTimersByTimeAsync(200)
   expect(saved).toEqual([0, 1, 2])
 })
 
 const edit = defineMutation<{ n: number; ms: number }>('edit', {
+  once: false,
   send: ({ n, ms }) => delay(ms).then(() => saved.push(n)),
 })
 
@@ -47,6 +48,7 @@ it('writes of one mutation keep their order through a request that hangs', async
   const { client } = new World()
   let calls = 0
   const hangs = defineMutation<{ n: number }>('hangs', {
+    once: false,
     send: async ({ n }) => (calls++ ? saved.push(n) : new Promise(() => {})),
   })
   for (const n of [0, 1, 2]) {

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { defineMutation, type MutationRef, TidewireError } from '../src/index.js'
 import { local } from '../src/local/index.js'
-import { World } from './fake.js'
+import { problemResponse, successResponse, World } from './fake.js'
 
 const save = defineMutation<{ n: number }, number>('save')
 /** The inputs that the server has applied, and its results by idempotency key. */
@@ -30,7 +30,7 @@ beforeEach(() => {
       return Response.json({ results: writes.map((write) => apply(write.key, write.input)) })
     }
     const { error, result } = apply(request.headers['Idempotency-Key'] ?? '', input)
-    return error ? Response.json(error, { status: error.status }) : Response.json({ result })
+    return error ? problemResponse(error.status, error) : successResponse(result)
   })
 })
 afterEach(() => {
@@ -63,7 +63,7 @@ describe.each([
 
   it('a thrown MUTATION_REFUSED is final, and later writes go on', async () => {
     const send = vi.fn(() => Promise.reject(new TidewireError('MUTATION_REFUSED', { reason: 'EMPTY', cause: 'no' })))
-    const { outcome } = await run(defineMutation('ask', { send })({}), 5000)
+    const { outcome } = await run(defineMutation('ask', { once: false, send })({}), 5000)
     expect(outcome).toMatchObject({ code: 'MUTATION_REFUSED', reason: 'EMPTY', cause: 'no' })
     expect(send).toHaveBeenCalledOnce()
     expect(saved).toEqual([9])
@@ -72,7 +72,7 @@ describe.each([
   it('a function that awaits client.mutate stalls, and later writes go on', async () => {
     const world = new World({ local: withLocal ? local() : undefined })
     await world.connect()
-    const outer = defineMutation('outer', { send: () => world.client.mutate(save({ n: 1 })).accepted })
+    const outer = defineMutation('outer', { once: false, send: () => world.client.mutate(save({ n: 1 })).accepted })
     const outcome = world.client.mutate(outer({})).accepted.catch(({ code }) => code)
     world.client.mutate(save({ n: 9 }))
     await vi.advanceTimersByTimeAsync(240_000)
@@ -83,12 +83,12 @@ describe.each([
 
   it('another thrown error is retried', async () => {
     const send = vi.fn().mockRejectedValueOnce(new Error('boom')).mockResolvedValue(1)
-    expect((await run(defineMutation('ask', { send })({}), 5000)).outcome).toBe(1)
+    expect((await run(defineMutation('ask', { once: false, send })({}), 5000)).outcome).toBe(1)
   })
 
   it('a redirect fails the write once, and keeps its input', async () => {
     const send = vi.fn(() => Promise.reject(redirection()))
-    const { outcome, failed } = await run(defineMutation('ask', { send })({ text: 'hi' }), 5000)
+    const { outcome, failed } = await run(defineMutation('ask', { once: false, send })({ text: 'hi' }), 5000)
     expect(outcome).toMatchObject({ code: 'MUTATION_STALLED', reason: 'REDIRECTED' })
     if (failed) expect(failed).toMatchObject([{ input: { text: 'hi' } }])
     expect(send).toHaveBeenCalledOnce()
@@ -97,12 +97,13 @@ describe.each([
 
   it('a redirect is success where the mutation says so', async () => {
     const send = vi.fn(() => Promise.reject(redirection()))
-    expect((await run(defineMutation('ask', { send, redirect: 'success' })({}))).outcome).toBeUndefined()
+    expect((await run(defineMutation('ask', { once: false, send, redirect: 'success' })({}))).outcome).toBeUndefined()
     expect(send).toHaveBeenCalledOnce()
   })
 
   it('inner writes run at once and in order, also from a timer and of the same mutation', async () => {
     const outer = defineMutation<{ n: number }, number>('outer', {
+      once: false,
       async send({ n }, { mutate }): Promise<number> {
         await new Promise((resolve) => setTimeout(resolve, 1))
         if (n) mutate(outer({ n: n - 1 }))
@@ -117,6 +118,7 @@ describe.each([
   it('a retry applies each inner write once, including equal ones and those not awaited', async () => {
     failures.set(2, [{ status: 503, code: 'DATABASE_UNAVAILABLE' }])
     const outer = defineMutation('outer', {
+      once: false,
       async send(_, { mutate }) {
         for (const n of [1, 1, 2, 3]) mutate(save({ n })).accepted.catch(() => {})
         return 'done'
@@ -130,6 +132,7 @@ describe.each([
     const forbidden = { status: 403, code: 'WRITE_FORBIDDEN' }
     failures.set(1, [forbidden, forbidden])
     const outer = defineMutation<{ catches: boolean }>('outer', {
+      once: false,
       send({ catches }, { mutate }) {
         const { accepted } = mutate(save({ n: 1 }))
         return catches ? accepted.catch(() => 'caught') : accepted
@@ -142,6 +145,7 @@ describe.each([
   it('mutate sends nothing after its function has ended', async () => {
     let late: Promise<unknown> | undefined
     const outer = defineMutation('outer', {
+      once: false,
       async send(_, { mutate }) {
         setTimeout(() => {
           late = mutate(save({ n: 1 })).accepted.catch((error) => error)

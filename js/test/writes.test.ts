@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it, vi } from 'vitest'
 import { defineEntity, defineMutation, defineQuery } from '../src/index.js'
 import { local } from '../src/local/index.js'
-import { World } from './fake.js'
+import { problemResponse, World } from './fake.js'
 import { addLine, addOrder, broken, editLine, Shop, tokenOf, track } from './shop.js'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -62,7 +62,7 @@ describe.each([true, false])('local: %s', (withLocal) => {
   it('lets a send function take longer than a first request', async () => {
     const { shop, client } = await open(withLocal)
     const send = vi.fn(() => new Promise((resolve) => setTimeout(resolve, 50_000)))
-    const mine = track(client.mutate(defineMutation('own', { send })({})))
+    const mine = track(client.mutate(defineMutation('own', { once: false, send })({})))
     await shop.run(55_000, 55)
     expect([mine.outcome, send.mock.calls.length]).toEqual(['saved', 1])
   })
@@ -128,10 +128,10 @@ describe.each([true, false])('local: %s', (withLocal) => {
 
   it.each([
     ['fails on the server', broken],
-    ['gets 500 from its endpoint', defineMutation('a', { send: async () => status(500) })],
-    ['gets a login page', defineMutation('b', { send: async () => status(200) })],
-    ['throws', defineMutation('c', { send: () => Promise.reject(new Error('422')) })],
-    ['hangs', defineMutation('d', { send: () => new Promise(() => {}) })],
+    ['gets 500 from its endpoint', defineMutation('a', { once: false, send: async () => status(500) })],
+    ['gets a login page', defineMutation('b', { once: false, send: async () => status(200) })],
+    ['throws', defineMutation('c', { once: false, send: () => Promise.reject(new Error('422')) })],
+    ['hangs', defineMutation('d', { once: false, send: () => new Promise(() => {}) })],
   ])('stalls a write that %s, and goes on', async (_, define) => {
     const { shop, write } = await open(withLocal)
     const [bad, good] = [write(define({})), write(edit('x'))]
@@ -146,7 +146,7 @@ describe.each([true, false])('local: %s', (withLocal) => {
     [502, { code: 'APP_UNAVAILABLE' }, 'pending'],
   ])('after minutes of %i %j, a write is %s', async (status, problem, outcome) => {
     const { shop, write } = await open(withLocal)
-    shop.intercept = () => Response.json(problem, { status })
+    shop.intercept = () => problemResponse(status, problem)
     const mine = write(edit('x'))
     await shop.run(200_000)
     expect(mine.outcome).toBe(outcome)
@@ -201,7 +201,7 @@ describe('without local or a connection', () => {
     ['a token that is renewed', 'saved', () => () => tokenOf(0)],
   ])('when %s has expired: %s', async (_, outcome, token) => {
     const shop = new Shop()
-    shop.intercept = vi.fn().mockReturnValueOnce(Response.json({ code: 'SOCKET_UNAUTHENTICATED' }, { status: 401 }))
+    shop.intercept = vi.fn().mockReturnValueOnce(problemResponse(401, { code: 'SOCKET_UNAUTHENTICATED' }))
     const mine = track(new World({ token: token() }).client.mutate(edit('x')))
     await shop.run(2000)
     expect([mine.outcome, shop.applied.length]).toEqual([outcome, +(outcome === 'saved')])

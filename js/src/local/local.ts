@@ -11,6 +11,7 @@ import { sameIdentity } from '../socket/identity.js'
 import { keyed } from '../write/declared.js'
 import { requireValid } from '../write/input.js'
 import { renamed } from '../write/keys.js'
+import { isOnce } from '../write/send.js'
 import type { Columns, RecordRef } from '../write/tx.js'
 import type { AnyOptions, Writing } from '../write/types.js'
 import { copyInput, resultOf, underway } from '../write/writing.js'
@@ -253,7 +254,7 @@ class LocalClient implements Local {
   }
 
   #write(name: string, input: unknown, options: AnyOptions): Writing {
-    if (options.once) return this.#once._write(name, input, options)
+    if (isOnce(options)) return this.#once._write(name, input, options)
     const { _person, _stopped } = this.#client._link._connection
     const ticket = new Ticket(_person)
     try {
@@ -283,7 +284,7 @@ class LocalClient implements Local {
     const definition = this.#definitions._versionOf(options)
     const update = this.#overlay._predict(
       { name, input, at: Date.now(), definition },
-      options.once ? options : undefined,
+      isOnce(options) ? options : undefined,
     )
     checked(name, this._store, update)
     const own = { ...update, _touched: withoutSiblings(options, update._touched) }

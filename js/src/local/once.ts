@@ -1,5 +1,5 @@
 /**
- * Shows the writes of mutations with `once`, which bypass the outbox.
+ * Shows the writes whose `send` function is called once, which bypass the outbox.
  *
  * Such a write has an optimistic update like any other, but `send` is called at once, and its
  * outcome goes straight to the caller. Only the update depends on the Tidewire server: after a
@@ -41,7 +41,7 @@ function jsonOf(input: unknown): unknown {
   return JSON.parse(encodeJSON(input, replace))
 }
 
-/** The running writes of mutations with `once`. */
+/** The running writes that are sent once. */
 export class OnceWrites {
   readonly #client: LinkedClient
   readonly #overlay: Overlay
@@ -67,7 +67,7 @@ export class OnceWrites {
     ticket._accepted._promise.catch(ignore)
     const settled = ticket._settled._promise.catch(ignore)
     const update = attempt(() => this.#prepare(name, ...this.#predictable(input, options), ticket))
-    if (!update) return underway(name, callOnce(this.#client, options, input))
+    if (!update) return underway(name, callOnce(this.#client, name, options, input))
 
     const earlier = [...this.#running].filter(([other]) => overlaps(other, update)).map(([, ended]) => ended)
     const ended = new Deferred<void>()
@@ -115,7 +115,7 @@ export class OnceWrites {
     this.#overlay._refresh(() => this.#queue._markSent(key))
     const hasKeys = temporaries(jsonOf(input)).length > 0
     const sent = hasKeys ? withoutKeys(renamed(input, this.#overlay._store._keyOf)) : input
-    return callOnce(this.#client, options, sent)
+    return callOnce(this.#client, write.name, options, sent)
   }
 
   /** Resolves when the rows with these temporary keys have their real ones. */

@@ -26,7 +26,7 @@ const OTHER_IDENTITY = {
  *
  * Most writes are in the user's outbox. An *unassigned* write waits in memory until its author is
  * known, and until the rows that it refers to have their keys if an unqueued write creates them. An
- * *unqueued* write is one with `once`: it is shown, but is neither stored nor sent from here.
+ * *unqueued* write is sent once: it is shown, but is neither stored nor sent from here.
  */
 export class Queue {
   readonly _view: Store<OutboxView>

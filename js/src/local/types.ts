@@ -130,7 +130,7 @@ export interface Local {
 /** The optimistic update of one write. */
 export interface Update extends Prediction {
   _write: Omit<Write, 'key'>
-  /** The options of a write with `once`. Other writes look theirs up by name. */
+  /** The options of a write that is sent once. Other writes look theirs up by name. */
   readonly _options?: AnyOptions | undefined
   /** Set if it is generated for an upsert, an increment or steps. */
   _steps?: Steps | undefined

@@ -76,13 +76,13 @@ export class MutationTranslator {
     return {
       ...options,
       ...(local && { local: (tx, input) => local(tx, shown(input)) }),
-      ...(send && { send: (input, context) => send(shown(input), context) }),
+      ...(send && { send: (input: unknown, context: never) => send(shown(input), context) }),
       ...(undo && { undo: (input, before) => undo(shown(input), before) }),
       ...(typeof conflict === 'object' && {
         conflict: {
           merge: (mine, theirs, before) => this.input.to('server', conflict.merge(shown(mine), theirs, before)),
         },
       }),
-    }
+    } as Extension
   }
 }

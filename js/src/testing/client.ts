@@ -10,6 +10,7 @@ import { randomId } from '../socket/id.js'
 import type { ClosedBy } from '../stream/types.js'
 import { requireValid } from '../write/input.js'
 import { registry } from '../write/registry.js'
+import { isOnce } from '../write/send.js'
 import { copyInput, underway } from '../write/writing.js'
 import { StubServer } from './stub.js'
 import { shapeOf, stubLocal } from './stub-local.js'
@@ -118,9 +119,9 @@ export function createTestClient({ user, claims, local }: TestClientOptions = {}
   }
 
   function start(write: MutationRef): Writing {
-    // A write with `once` bypasses the outbox, so its handler takes the place of its `send`.
+    // A write that is sent once bypasses the outbox, so its handler takes the place of its `send`.
     const send = (input: unknown) => run(write.mutation, input)
-    const stubbed = write._options.once ? { ...write, _options: { ...write._options, send } } : write
+    const stubbed = isOnce(write._options) ? { ...write, _options: { ...write._options, send } } : write
     const writing = linked._link._local?._mutate(stubbed)
     if (!writing) return underway(write.mutation, runIfValid(write))
     // The rows get a write only when the test sets them, which nothing should have to wait for.

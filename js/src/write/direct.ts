@@ -12,7 +12,7 @@ import { callOnce } from './once.js'
 import { type Answer, type Attempt, classify, post } from './request.js'
 import { faultDelay, giveUp, MAX_DELAY_MS, stalled } from './retry.js'
 import { type Changes, Seen } from './seen.js'
-import { callSend } from './send.js'
+import { callSend, isOnce } from './send.js'
 import type { Columns } from './tx.js'
 import type { AnyOptions, Progress, Writing } from './types.js'
 import { copyInput, Deferred, resultOf, underway } from './writing.js'
@@ -287,7 +287,7 @@ const queues = /* @__PURE__ */ pageWide('queues', () => new WeakMap<LinkedClient
 
 /** Queues a write of a client that has no outbox. */
 export function writeDirectly(client: LinkedClient, name: string, input: unknown, options: AnyOptions): Writing {
-  if (options.once) return underway(name, callOnce(client, options, input))
+  if (isOnce(options)) return underway(name, callOnce(client, name, options, input))
   const queue = queues.get(client) ?? new DirectQueue(client)
   queues.set(client, queue)
   try {

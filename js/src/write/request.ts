@@ -5,6 +5,7 @@ import type { Fingerprint } from '../socket/identity.js'
 import { watchRequest } from './patience.js'
 import { FIRST_TIMEOUT_MS, isUndeployed, REQUEST_TIMEOUT_MS } from './retry.js'
 import type { Columns, RecordId } from './tx.js'
+import type { AnyOptions } from './types.js'
 
 /** A record in a response. `row` is null if it was deleted, and absent in a repeated response. */
 export interface AnsweredRecord {
@@ -107,6 +108,15 @@ interface Request {
   readonly check?: (token: string | undefined) => void
 }
 
+/**
+ * Whether a JSON body is from the Tidewire server. A gateway may respond in JSON too, with any
+ * status and with members such as `code` or `result`.
+ */
+function isFromServer({ ok, status }: Response, body: Columns, isBatch: boolean): boolean {
+  if (!ok) return body.status === status && typeof body.code === 'string' && 'fix' in body
+  return isBatch ? Array.isArray(body.results) : 'result' in body && typeof body.now === 'number'
+}
+
 /** The key of the write that last got no response, and how often that has happened. */
 const slow = /* @__PURE__ */ new WeakMap<Connection, readonly [key: string | undefined, silences: number]>()
 
@@ -157,13 +167,14 @@ export async function post(connection: Connection, url: string | URL, request: R
     }).finally(stopWatching)
     clearTimeout(timer)
     const { ok, status } = response
-    const answer = await response.json().catch(() => {})
+    const json = await response.json().catch(() => {})
+    const answer = isFromServer(response, Object(json), !path) ? json : undefined
     if (status < 500 && slowKey === key) slow.delete(connection)
     if (ok && answer) return { done: answer }
     if (status === 401) tokens._refused(token)
     // The claims behind the token have changed. A new connection learns them.
     if (answer?.code === 'IDENTITY_CHANGED' && !connection._stopped) connection._signIn()
-    if (answer?.code) return classify({ ...answer, status })
+    if (answer) return classify(answer)
     const cause = `a proxy, not the Tidewire server, responded with status ${status}`
     if (status === 413) return { no: new TidewireError('BODY_TOO_LARGE', { cause }) }
     // A captive portal responds with 200 or 511.
@@ -178,8 +189,12 @@ export async function post(connection: Connection, url: string | URL, request: R
 }
 
 /** Classifies the response of an application's endpoint. The 4xx in `retried` reject no write. */
-export async function readEndpoint(response: Response, retried = [401, 408, 429]): Promise<Attempt> {
-  const { ok, status, redirected } = response
+export async function readEndpoint(
+  response: Response,
+  { redirect }: AnyOptions,
+  retried = [401, 408, 429],
+): Promise<Attempt> {
+  const { ok, status, redirected, type } = response
   const text = response.bodyUsed ? '' : await response.text()
   let json: object | undefined
   try {
@@ -188,6 +203,8 @@ export async function readEndpoint(response: Response, retried = [401, 408, 429]
     // An endpoint need not respond with JSON.
   }
   if (ok ? json === undefined && (redirected || /^\s*<(!doctype|html)/i.test(text)) : status < 400) {
+    const isRedirect = redirected || type === 'opaqueredirect' || status >= 300
+    if (isRedirect && redirect === 'success') return { done: {} }
     const cause = 'the endpoint responded with a redirect or an HTML page, perhaps a login page'
     return { later: new TidewireError('APP_UNAVAILABLE', { cause }), fault: true }
   }

@@ -5,8 +5,23 @@ import { isResponse } from '../platform.js'
 import { canonical, checksum } from '../query/checksum.js'
 import type { Connection } from '../socket/connection.js'
 import { type Attempt, bounded, isOutage, readEndpoint, requireUser } from './request.js'
-import type { AnyOptions, Writing } from './types.js'
+import type { AnyOptions, SendContextWithMutate, Writing } from './types.js'
 import { copyInput, resultOf, underway } from './writing.js'
+
+/** Whether a mutation's writes bypass the queue, so that its `send` function is called once. */
+export const isOnce = ({ send, once }: AnyOptions): boolean => !!send && once !== false
+
+/** Calls a mutation's `send` function, and returns what that returns. */
+export function invoke(
+  name: string,
+  options: AnyOptions,
+  input: unknown,
+  context: SendContextWithMutate,
+): unknown {
+  // A write that an earlier page has queued keeps its key, whatever `once` says now.
+  const { send } = options as AnyOptions & { once: false }
+  return send?.(input, context)
+}
 
 /** A write, and the means of the queue that sends it. */
 export interface Call {
@@ -63,8 +78,8 @@ class InnerWrites {
   }
 
   async #deliver({ mutation, input, _options: options }: MutationRef): Promise<unknown> {
-    if (options.once) {
-      const cause = `mutation "${mutation}" has once, so a send function that is retried cannot make it`
+    if (isOnce(options)) {
+      const cause = `mutation "${mutation}" lacks once: false, so a retried send cannot make it`
       throw new TidewireError('MUTATION_REFUSED', { cause })
     }
     const outer = this.#outer
@@ -100,45 +115,20 @@ interface Thrown {
   readonly digest?: unknown
   readonly status?: unknown
   readonly response?: { readonly status?: unknown }
-  readonly data?: { readonly httpStatus?: unknown }
 }
 
 /** Whether Next.js has thrown an error because a server action has called `redirect()`. */
 export const isRedirect = (error: unknown): boolean =>
   String((error as Thrown | undefined)?.digest).startsWith('NEXT_REDIRECT;')
 
-// Bundlers replace it, and leave out what is for development.
-declare const process: { readonly env: { readonly NODE_ENV?: string } }
-
-/** The mutations for which `warnOfRejection` has warned. */
-const warned = /* @__PURE__ */ new Set<string>()
-
-/** Warns, once for each mutation, that an error with a 4xx status is retried. */
-function warnOfRejection(name: string, { status, response, data }: Thrown): void {
-  const rejection = [status, response?.status, data?.httpStatus].find((one) => /^4\d\d$/.test(String(one)))
-  if (!rejection || warned.has(name)) return
-  warned.add(name)
-  console.warn(
-    `tidewire: the send function of ${name} threw an error with status ${rejection}, so it is called again, and later writes wait. ` +
-      'Set once: true to call it only once, or throw a TidewireError with the code MUTATION_REFUSED to reject the write.',
-  )
-}
-
-function classifyThrown({ _connection: connection, _name: name, _options: options }: Call, error: unknown): Attempt {
-  const thrown = (error ?? {}) as Thrown
-  const { status, response } = thrown
+function classifyThrown({ _connection: connection, _options: options }: Call, error: unknown): Attempt {
+  const { status, response } = (error ?? {}) as Thrown
   if (error instanceof TidewireError && error.code === 'MUTATION_REFUSED') return { no: error }
   // Next.js navigates by itself.
   if (isRedirect(error)) {
     if (options.redirect === 'success') return { done: {} }
     const cause = "the action redirected, and may have been applied; if that means success, set redirect: 'success'"
     return { no: new TidewireError('MUTATION_STALLED', { cause, reason: 'REDIRECTED' }) }
-  }
-  try {
-    // Vite replaces this expression, although its pages have no `process`.
-    if (process.env.NODE_ENV !== 'production') warnOfRejection(name, thrown)
-  } catch {
-    // A page without a bundler counts as production.
   }
   // Browsers and HTTP libraries tell a network failure only by its message.
   const network = /failed to fetch|fetch failed|load failed|network/i.test(String(error))
@@ -152,11 +142,11 @@ function classifyThrown({ _connection: connection, _name: name, _options: option
 async function run(call: Call): Promise<Attempt> {
   const inner = new InnerWrites(call)
   const context = { key: call._key, signal: call._signal, mutate: inner._mutate }
-  const { send } = call._options
+  const { _name: name, _options: options } = call
   let attempt: Attempt
   try {
-    const result = await send?.(call._input, context)
-    attempt = isResponse(result) ? await readEndpoint(result) : { done: { result } }
+    const result = await invoke(name, options, call._input, context)
+    attempt = isResponse(result) ? await readEndpoint(result, options) : { done: { result } }
   } catch (error) {
     attempt = inner._rejections.has(error) ? { no: error as TidewireError } : classifyThrown(call, error)
   }
@@ -164,7 +154,7 @@ async function run(call: Call): Promise<Attempt> {
   return inner._interrupted ?? attempt
 }
 
-/** Calls a mutation's `send` function. Never rejects. */
+/** Makes one attempt at a queued write through its `send` function. Never rejects. */
 export async function callSend(call: Call): Promise<Attempt> {
   try {
     requireUser(call._connection)

@@ -4,11 +4,11 @@ import type { DeclaredStep, DeclaredWrite } from './declared.js'
 import type { InputRule } from './input-values.js'
 import type { Before, Conflict, Tx } from './tx.js'
 
-/** What a `send` function gets beside the input. */
+/** What a `send` function with `once: false` gets beside the input. */
 export interface SendContext {
   /** The same when the write is sent again: for the header `Idempotency-Key`. */
   readonly key: string
-  /** Aborts after 60 s, and when the write is given up. It is absent with `once`. */
+  /** Aborts after 60 s, and when the write is given up. */
   readonly signal?: AbortSignal
 }
 
@@ -17,34 +17,59 @@ export interface SendContextWithMutate extends SendContext {
   /**
    * Makes a write as a part of this one. It is sent at once, after earlier inner writes, and has no
    * optimistic update. When `send` is retried, the same mutation and input take effect only once.
-   * With `once`, it is `client.mutate`.
    */
   readonly mutate: <Result>(write: MutationRef<Result>) => Writing<Result>
 }
+
+/** What a `send` function that is called once gets. Only `once: false` adds a `key`. */
+export interface OnceContext {
+  /** The same as `client.mutate`. */
+  readonly mutate: SendContextWithMutate['mutate']
+  /** It is absent, because such a write has no timeout and cannot be cancelled. */
+  readonly signal?: undefined
+}
+
+type Send<Input, Result, Context> = (input: Input, context: Context) => Promise<Result | Response>
+
+interface SentOnce<Input, Result> {
+  /**
+   * Sends the write to an endpoint of the application, which responds after its commit. It is
+   * called at once and only once, with the caller's own input, and needs no connection to Tidewire.
+   * It gives the result, or the response. What it throws rolls the optimistic update back, and
+   * reaches the caller unchanged. A returned `{id}` names the one row that it creates.
+   */
+  readonly send?: Send<Input, Result, OnceContext> | undefined
+  /** Default: true. Set it to false if the endpoint recognizes a repeated request by its key. */
+  readonly once?: true | undefined
+}
+
+interface SentWithRetries<Input, Result> {
+  /**
+   * Sends the write to an endpoint of the application, which responds after its commit and honours
+   * the key. It gives the result, or the response: a status of 400 to 499 rejects the write, except
+   * 401, 408 and 429. So does a thrown `TidewireError` with the code `MUTATION_REFUSED`. After any
+   * other failure it is called again: without end during an outage, otherwise for two minutes.
+   */
+  readonly send?: Send<Input, Result, SendContextWithMutate> | undefined
+  /** The write is queued and retried, and `send` gets its idempotency key. */
+  readonly once: false
+}
+
+/** The options that send a write to an endpoint of the application. */
+export type SendOptions<Input, Result> = SentOnce<Input, Result> | SentWithRetries<Input, Result>
 
 /**
  * What a page knows of a mutation beside its name. `merge`, `undo`, `aliases` and
  * optimistic updates need `tidewire/local`.
  */
-export interface MutationOptions<Input, Result> {
+export type MutationOptions<Input, Result> = CommonOptions<Input> & SendOptions<Input, Result>
+
+/** The options that do not depend on how a write is sent. */
+export interface CommonOptions<Input> {
   /**
-   * Sends the write to an endpoint of the application instead of the Tidewire server. The endpoint
-   * answers after its commit, and honours the key. Gives the result, or the response: a status of
-   * 400 to 499 rejects the write, except 401, 408 and 429. So does a thrown `TidewireError` with
-   * the code `MUTATION_REFUSED`. After any other failure it is sent again: without end during an
-   * outage, otherwise for two minutes. An endpoint that ignores the key needs `once`.
-   */
-  readonly send?: ((input: Input, context: SendContextWithMutate) => Promise<Result | Response>) | undefined
-  /**
-   * Calls `send` at once and only once, with the caller's own input. The write is never stored or
-   * queued, and needs no connection to Tidewire. What `send` throws rolls the optimistic update
-   * back, and reaches the caller unchanged. A returned `{id}` names the one row that it creates.
-   */
-  readonly once?: boolean | undefined
-  /**
-   * `success`: if `send` calls a Next.js server action that redirects, the write has succeeded, and
-   * its result is undefined. Default: it fails with `MUTATION_STALLED` and the reason `REDIRECTED`,
-   * because the redirect may lead to a login page. It is not retried in either case.
+   * `success`: if the endpoint or Next.js server action that `send` calls redirects to a page, the
+   * write has succeeded, and its result is undefined. By default that is a failure, because the
+   * page may be a login page.
    */
   readonly redirect?: 'success' | undefined
   /**
@@ -95,8 +120,8 @@ export interface Progress {
   readonly lastError?: { readonly code: string; readonly message: string } | undefined
 }
 
-/** A write under way. */
-export interface Writing<Result = unknown> extends Progress {
+/** A write under way. Awaiting it is the same as awaiting `accepted`. */
+export interface Writing<Result = unknown> extends Progress, PromiseLike<Result> {
   /** Resolves with the result when the server has done it. Rejects when it is refused. */
   readonly accepted: Promise<Result>
   /**

@@ -35,7 +35,12 @@ export class Deferred<T = unknown> {
   })
 }
 
-/** The handle of a write. A rejection that the application does not look at is logged. */
+/**
+ * The handle of a write. A rejection that the application does not look at is logged.
+ *
+ * The handle has `then` but no `catch`. With both, Vue would take the handle that an event handler
+ * returns for a promise, and rethrow a rejection that nobody awaits.
+ */
 export function underway(
   name: string,
   accepted: Promise<unknown>,
@@ -45,8 +50,16 @@ export function underway(
 ): Writing {
   let observed = false
   settled.catch(() => {})
-  accepted.catch((error) => observed || warn(name, Object(error)))
+  accepted.catch(async (error) => {
+    // `await` calls `then` in a microtask, which may come after an immediate rejection.
+    await undefined
+    if (!observed) warn(name, Object(error))
+  })
   return {
+    // biome-ignore lint/suspicious/noThenProperty: Awaiting a write must wait for its outcome.
+    then(onAccepted, onRejected) {
+      return this.accepted.then(onAccepted, onRejected)
+    },
     get accepted() {
       observed = true
       return accepted

@@ -566,7 +566,7 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
       const rejection = new RangeError('too long')
       let reject = (_: Error) => {}
       const send = vi.fn(() => new Promise((_, fail) => (reject = fail)))
-      const own = rename.with({ send, once: true })
+      const own = rename.with({ send })
       let write!: MutationHook<{ id: number; n: string }>
       await mount(({ useLiveQuery, useMutation }) => {
         const list = useLiveQuery(() => board({ list: '7' }))
@@ -582,6 +582,29 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
       expect(text()).toBe('a false too long')
       expect(write.error).toBe(rejection)
       expect(send.mock.calls).toEqual([[input, expect.anything()]])
+    })
+
+    it('an awaited write throws its rejection, and another leaves none unhandled', async () => {
+      new World({ local: local() })
+      const rejection = new RangeError('too long')
+      const own = rename.with({ send: () => Promise.reject(rejection) })
+      let write!: MutationHook<{ id: number; n: string }>
+      await mount(({ useMutation }) => {
+        write = useMutation(own)
+        return () => `${write.error?.message}`
+      })
+      let thrown: unknown
+      await act(async () => {
+        try {
+          await write({ id: 1, n: 'b' })
+        } catch (error) {
+          thrown = error
+        }
+      })
+      expect(thrown).toBe(rejection)
+      // Vue rethrows the rejection of whatever an event handler returns that has `catch`.
+      await act(() => expect(write({ id: 1, n: 'c' })).not.toHaveProperty('catch'))
+      expect(text()).toBe('too long')
     })
 
     it('a row is drawn again when its write stops being pending', async () => {
