@@ -1,4 +1,4 @@
-// An application calls its tRPC endpoints, which know nothing of Tidewire, with `once`.
+// An application calls its tRPC endpoints, which know nothing of Tidewire.
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { initTRPC, TRPCError } from '@trpc/server'
@@ -43,15 +43,26 @@ import { createClient } from 'tidewire'
 import { useLiveQuery, useMutation } from 'tidewire/react'
 
 const trpc = createTRPCClient({ links: [httpBatchLink({ url: '/trpc' })] })
-${documented('guides/backends.md', 'once: true').replace(/^declare .*$/m, '')}
+${documented('guides/backends.md', 'trpc.create').replace(/^declare .*$/m, '')}
 const finishTask = defineMutation('finishTask', {
   send: (input) => trpc.finish.mutate(input),
-  once: true,
   local: (tx, { id }) => tx.update('task', id, { done: 1 }),
 })
 const withLocal = location.search === '?true'
 const backoff = { minMs: 20, maxMs: 200 }
-createClient({ url: '${url}/v1/socket', backoff, local: withLocal ? local({ persist: true }) : undefined })
+const plugin = withLocal ? local({ persist: true }) : undefined
+const client = createClient({ url: '${url}/v1/socket', backoff, local: plugin })
+
+window.makeMistakes = async () => {
+  const mistakes = {
+    model: { local: (tx) => tx.update('Task', 1, {}) },
+    broken: { local: (tx) => tx.upsert() },
+    forgetful: { send() {} },
+  }
+  for (const [name, options] of Object.entries(mistakes)) {
+    await client.mutate(defineMutation(name, { send: async () => {}, ...options })()).accepted
+  }
+}
 
 function App() {
   const { rows, status } = useLiveQuery('tasks')
@@ -127,6 +138,16 @@ describe.each([false, true])('with local: %s', (withLocal) => {
     }
     return { tab, submit, states, endsWith }
   }
+
+  it('a development build reports the mistakes in optimistic updates', async () => {
+    const { tab } = await open()
+    const warnings: string[] = []
+    tab.on('console', (message) => message.type() === 'warning' && warnings.push(message.text()))
+    await tab.evaluate('makeMistakes()')
+    const updates = withLocal ? ['"Task"', 'broken throws'] : ['local: local()', 'local: local()']
+    const expected = [...updates, 'returns no promise'].map((text) => expect.stringContaining(text))
+    await expect.poll(() => warnings).toEqual(expected)
+  })
 
   it('a reload during the request makes one row', async () => {
     const { tab, submit, endsWith } = await open()

@@ -5,8 +5,7 @@ import { type AnyEntities, type EntityTx, entityTx } from './write/entity-tx.js'
 import { validate } from './write/input.js'
 import { register } from './write/registry.js'
 import type { Columns, Tx } from './write/tx.js'
-import type { AnyOptions, CommonOptions, MutationOptions, SendOptions } from './write/types.js'
-import type { Writing } from './write/types.js'
+import type { AnyOptions, CommonOptions, MutationOptions, SendOptions, Writing } from './write/types.js'
 
 export type {
   MutationOptions,

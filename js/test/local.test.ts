@@ -167,11 +167,11 @@ describe('what a page writes', () => {
     const timed = defineMutation<{ id: number }>('timed', { local: (tx, { id }) => tx.update('task', id, { pos: Date.now() }) })
     const writes = [broken, growing, timed].map((define) => client.mutate(define({ id: 1 })))
     expect(warned.mock.calls.map((call: unknown[]) => call[0])).toEqual([
-      expect.stringMatching(/the prediction of broken throws/),
-      expect.stringMatching(/the prediction of growing gives something else/),
-      expect.stringMatching(/the prediction of timed throws.*tx.now/),
+      expect.stringMatching(/update of broken throws/),
+      expect.stringMatching(/update of growing gives something else/),
+      expect.stringMatching(/update of timed calls Date.now.*tx.now/),
     ])
-    expect(titles()).toBe('ab!cd')
+    expect(titles()).toBe('acdb!')
     for (const { accepted } of writes) {
       await settle()
       backend.execute()

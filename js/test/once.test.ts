@@ -1,6 +1,6 @@
-// Mutations with `once`, whose endpoints know nothing of Tidewire.
+// Mutations whose `send` is called once, because their endpoints know nothing of Tidewire.
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { defineMutation, defineQuery, type MutationOptions } from '../src/index.js'
+import { defineEntity, defineMutation, defineQuery, type MutationOptions } from '../src/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
 import { createTestClient } from '../src/testing/index.js'
 import { Backend, type Task } from './backend.js'
@@ -21,11 +21,11 @@ afterEach(() => {
 type Id = number | string
 type Edit = { id: Id; title: string }
 
-/** A mutation with `once` whose calls wait until the test ends them. */
+/** A mutation whose calls of `send` wait until the test ends them. */
 function endpoint<Input>(name: string, options: MutationOptions<Input, unknown> = {}) {
   const calls: { input: Input; resolve(result?: unknown): void; reject(error: unknown): void }[] = []
   const send = (input: Input) => new Promise((resolve, reject) => calls.push({ input, resolve, reject }))
-  return Object.assign(defineMutation<Input>(name, { ...options, send, once: true }), { calls })
+  return Object.assign(defineMutation<Input>(name, { ...options, send }), { calls })
 }
 
 const tasks = defineQuery<{ org: number }, Task>('tasks')
@@ -88,7 +88,8 @@ describe.each([false, true])('with local: %s', (withLocal) => {
     const { client, storage } = offline()
     const save = endpoint<object>('save')
     const input = { due: new Date(0), size: 7n, file: new Blob(['x']), tags: ['a'] }
-    client.mutate(defineMutation('stuck', { send: () => new Promise(() => {}) })({})).accepted.catch(() => {})
+    const stuck = defineMutation('stuck', { send: () => new Promise(() => {}), once: false })
+    client.mutate(stuck({})).accepted.catch(() => {})
     const writing = client.mutate(save(input))
     expect(save.calls[0]?.input).toBe(input)
     expect(await writing.cancel()).toBe(false)
@@ -124,7 +125,7 @@ describe.each([false, true])('with local: %s', (withLocal) => {
     [() => new Response('', { status: 503 }), 'APP_UNAVAILABLE'],
   ])('a Response gives its body, or an error (%#)', async (respond, outcome) => {
     const send = vi.fn(async () => respond())
-    const { accepted } = offline().client.mutate(defineMutation('post', { send, once: true })({}))
+    const { accepted } = offline().client.mutate(defineMutation('post', { send })({}))
     expect(await accepted.catch((error) => error.code)).toEqual(outcome)
     await vi.advanceTimersByTimeAsync(300_000)
     expect(send).toHaveBeenCalledOnce()
@@ -133,15 +134,34 @@ describe.each([false, true])('with local: %s', (withLocal) => {
   it('the redirect of a server action is an error, unless it means success', async () => {
     const { client } = offline()
     const redirection = Object.assign(new Error('NEXT_REDIRECT'), { digest: 'NEXT_REDIRECT;push;/done;307;' })
-    const ask = defineMutation('ask', { send: () => Promise.reject(redirection), once: true })
+    const ask = defineMutation('ask', { send: () => Promise.reject(redirection) })
     await expect(client.mutate(ask({})).accepted).rejects.toBe(redirection)
     await expect(client.mutate(ask.with({ redirect: 'success' })({})).accepted).resolves.toBeUndefined()
+  })
+
+  it.each([
+    ['a page', { status: 200 }, { redirected: true }, undefined],
+    ['no further', { status: 303 }, {}, undefined],
+    ['an error', { status: 400 }, { redirected: true }, 'MUTATION_REFUSED'],
+    ['nowhere, but to HTML', { status: 200 }, {}, 'APP_UNAVAILABLE'],
+  ])("with redirect: 'success', a response that leads to %s", async (_, init, members, outcome) => {
+    const response = new Response('<html>', init)
+    Object.defineProperties(response, Object.getOwnPropertyDescriptors(members))
+    const post = defineMutation('post', { send: async () => response, redirect: 'success' })
+    const { accepted } = offline().client.mutate(post({}))
+    expect(await accepted.catch((error) => error.code)).toBe(outcome)
+  })
+
+  it('reading the key fails the write, and names the option', async () => {
+    // @ts-expect-error Only the context of a send with `once: false` has a key.
+    const pay = defineMutation('pay', { send: async (_, { key }) => key })
+    await expect(offline().client.mutate(pay({})).accepted).rejects.toThrow('once: false')
   })
 
   it('a closed client still calls send', async () => {
     const { client } = offline()
     client.close()
-    expect(await client.mutate(defineMutation('ask', { send: async () => 1, once: true })({})).accepted).toBe(1)
+    expect(await client.mutate(defineMutation('ask', { send: async () => 1 })({})).accepted).toBe(1)
   })
 
   it('a send that is retried cannot make such a write', async () => {
@@ -150,8 +170,11 @@ describe.each([false, true])('with local: %s', (withLocal) => {
     onTestFinished(() => client.close())
     await world.connect()
     const inner = endpoint('inner')
-    const outer = defineMutation('outer', { send: (_, { mutate }) => mutate(inner({})).accepted })
-    await expect(client.mutate(outer({})).accepted).rejects.toThrow('"inner" has once')
+    const outer = defineMutation('outer', {
+      send: (_, { mutate }) => mutate(inner({})).accepted,
+      once: false,
+    })
+    await expect(client.mutate(outer({})).accepted).rejects.toThrow('"inner" lacks once: false')
     expect(inner.calls).toEqual([])
   })
 
@@ -166,6 +189,79 @@ describe.each([false, true])('with local: %s', (withLocal) => {
 
 it('once needs send', () => {
   expect(() => defineMutation('save', { once: true })).toThrow('mutation "save" has once, but no send')
+})
+
+it('a write that an earlier page has queued is sent with its key', async () => {
+  const earlier = await open()
+  const keys: string[] = []
+  function send(_: unknown, context: object) {
+    keys.push(Object(context).key)
+    return keys.length > 1 ? Promise.resolve() : new Promise(() => {})
+  }
+  const queued = defineMutation('kept', { send, once: false })
+  earlier.client.mutate(queued({})).accepted.catch(() => {})
+  await earlier.arrive()
+  earlier.client.close()
+
+  const { client } = await open({
+    storage: earlier.storage,
+    mutations: [defineMutation('kept', { send })],
+  })
+  await vi.advanceTimersByTimeAsync(5000)
+  expect(keys).toEqual([expect.any(String), keys[0]])
+  expect(local.outbox(client).getSnapshot()).toMatchObject({ pending: [], failed: [] })
+})
+
+describe('an update that reads its row', () => {
+  const appending = () =>
+    endpoint<{ id: Id; text: string }>('append', {
+      local: (tx, { id, text }) => tx.update<Task>('task', id, (row) => ({ title: row.title + text })),
+    })
+
+  it('counts once if the commit arrives before the response', async () => {
+    const { client, seen, commit, arrive } = await open()
+    const append = appending()
+    for (const text of 'xy') client.mutate(append({ id: 0, text }))
+    for (const [i, title] of ['ax', 'axy'].entries()) {
+      commit(0, title)
+      await arrive()
+      append.calls[i]?.resolve()
+      await arrive()
+    }
+    expect([seen, warn.mock.calls]).toEqual([['ab', 'axb', 'axyb'], []])
+  })
+
+  it('counts once if a list gets the row only after the commit', async () => {
+    const { client, seen, commit, arrive } = await open()
+    client.mutate(appending()({ id: 9, text: 'x' }))
+    commit(9, 'cx')
+    await arrive()
+    expect(seen).toEqual(['ab', 'abcx'])
+  })
+
+  it.each(['once', 'queued'])('is computed again if an earlier write fails: %s', async (kind) => {
+    const { client, backend, seen, commit, arrive } = await open()
+    const [edit, append] = [editing(), appending()]
+    const earlier = kind === 'once' ? edit : queuedEdit
+    client.mutate(earlier({ id: 0, title: 'z' })).accepted.catch(() => {})
+    client.mutate(append({ id: 0, text: 'x' }))
+    await settle()
+    if (kind === 'once') edit.calls[0]?.reject(new Error('no'))
+    else backend.execute({ refuse: { status: 403, code: 'MUTATION_REFUSED' } })
+    await arrive()
+    commit(0, 'ax')
+    await arrive()
+    expect(seen).toEqual(['ab', 'zb', 'zxb', 'axb'])
+  })
+
+  it('takes a bigint as a key and as a value', async () => {
+    const { client, last } = await open()
+    const move = endpoint<{ id: bigint; pos: bigint }>('move', {
+      local: (tx, { id, pos }) => tx.update('task', id, { pos: pos + 1n, title: 2n ** 60n }),
+    })
+    client.mutate(move({ id: 1n, pos: 6n }))
+    expect(last()).toMatchObject({ id: 1, pos: 7, title: '1152921504606846976' })
+  })
 })
 
 describe('the optimistic update', () => {
@@ -284,7 +380,7 @@ describe('the optimistic update', () => {
 describe('a new row', () => {
   it.each([
     ['an id', { id: 57, title: 'n' }, 57],
-    ['an id beside a column named key', { id: 57, key: 'TW-1' }, 57],
+    ['an id beside a column named key', { id: 57, key: 'TW-1', title: 'n' }, 57],
     ['a bigint', { id: 57n }, 57],
     ['an integer as text', { id: '57' }, 57],
     ['a key', { key: 57 }, 57],
@@ -304,6 +400,27 @@ describe('a new row', () => {
       await settled
       expect([seen, last().id, warn.mock.calls]).toEqual([['ab', 'abn'], 57, []])
     }
+  })
+
+  it.each([
+    ['a parent', { id: 7, name: 'team' }],
+    ['a parent with a column named key', { id: 7, key: 'TW' }],
+    ['a parent with the same value, to which the row refers', { id: 50, org: 1 }],
+    ['the id of an older row', { id: 1 }],
+    ['an older row with the same values', { id: 1, org: 1, title: 'n' }],
+    ['a list of parents', [{ id: 7, name: 'team' }]],
+    ['the whole list', [0, 1, 57].map((id) => ({ id, org: 1 }))],
+  ])('takes no key from %s', async (_, result) => {
+    const { client, last, seen, commit, arrive } = await open()
+    const [add, edit] = [adding(), editing()]
+    client.mutate(add({ title: 'n' }))
+    const { accepted } = client.mutate(edit({ id: last().id, title: 'n' }))
+    commit(57, 'n')
+    add.calls[0]?.resolve(result)
+    await arrive()
+    expect(edit.calls).toEqual([])
+    await expect(accepted).rejects.toMatchObject({ code: 'RECORD_GONE' })
+    expect([seen.at(-1), last().id]).toEqual(['abn', 57])
   })
 
   it('has the values of the database once it is named, and never its own again', async () => {
@@ -331,9 +448,9 @@ describe('a new row', () => {
     expect(last().id).toMatch(/^temporary:/)
   })
 
-  it('is not named by the id of a send without once', async () => {
+  it('is not named by the id of a send that is retried', async () => {
     const { client, last } = await open()
-    const options = { ...adding().options, once: false, send: async () => ({ id: 57 }) }
+    const options = { ...adding().options, once: false as const, send: async () => ({ id: 57 }) }
     await client.mutate(defineMutation('retried', options)({ id: local.temporary(), title: 'n' })).accepted
     expect(last().id).toMatch(/^temporary:/)
   })
@@ -399,33 +516,44 @@ describe('a new row', () => {
   })
 })
 
-describe('without once', () => {
-  /** Returns the warnings about a send that throws an error three times. */
-  async function warningsOf(name: string, error: object): Promise<string[]> {
-    const world = new World()
-    onTestFinished(() => world.client.close())
-    await world.connect()
-    const send = vi.fn(async () => (send.mock.calls.length > 3 ? 1 : Promise.reject(error)))
-    const { accepted } = world.client.mutate(defineMutation(name, { send })({}))
-    await vi.advanceTimersByTimeAsync(10_000)
-    expect(await accepted).toBe(1)
-    return warn.mock.calls.map(String)
-  }
+describe('a mistake', () => {
+  const forgetful = (() => {}) as never
+  const mistakes: [string, MutationOptions<object, unknown>, RegExp][] = [
+    ['model', { local: (tx) => tx.update('Task', 0, {}) }, /model .*"Task".*: task$/],
+    ['counter', { local: (tx) => tx.update('tasks', 0, (row) => row) }, /counter .*"tasks"/],
+    ['gone', { local: (tx) => tx.delete('tasks', 0) }, /gone .*"tasks"/],
+    ['broken', { local: (tx) => Object(tx).upsert() }, /broken throws.*upsert/],
+    ['forgetful', { send: forgetful }, /forgetful returns no promise/],
+    ['retried', { send: forgetful, once: false }, /retried returns no promise/],
+  ]
 
-  it.each([
-    ['ofetch', { status: 403 }],
-    ['axios', { response: { status: 422 } }],
-    ['trpc', { data: { httpStatus: 400 } }],
-  ])('a rejection by %s is retried, with one warning', async (name, error) => {
-    expect(await warningsOf(name, error)).toEqual([expect.stringMatching(`${name}.*once.*MUTATION_REFUSED`)])
+  it.each(mistakes)('is reported once: %s', async (name, options, message) => {
+    const { client } = await open()
+    const mutation = defineMutation(name, { send: async () => {}, ...options })
+    for (const _ of [1, 2]) await client.mutate(mutation({})).accepted
+    expect(warn.mock.calls).toEqual([[expect.stringMatching(message)]])
   })
 
-  it('another status has no warning', async () => {
-    expect(await warningsOf('failing', { status: 500 })).toEqual([])
-  })
-
-  it('production has no warning', async () => {
+  it.each(mistakes)('is not reported in production: %s', async (name, options) => {
     vi.stubEnv('NODE_ENV', 'production')
-    expect(await warningsOf('released', { status: 400 })).toEqual([])
+    const { client } = await open()
+    const mutation = defineMutation(`released ${name}`, { send: async () => {}, ...options })
+    await client.mutate(mutation({})).accepted
+    expect(warn.mock.calls).toEqual([])
+  })
+
+  it('is reported once: a client without local', async () => {
+    const { client } = new World()
+    onTestFinished(() => client.close())
+    const edit = endpoint('unseen', retitle)
+    for (const title of 'xy') client.mutate(edit({ id: 0, title }))
+    expect(warn.mock.calls).toEqual([[expect.stringMatching(/unseen .*local: local\(\)/)]])
+  })
+
+  it('is not seen in a defined entity that no query shows', async () => {
+    const { client } = await open()
+    const { of } = defineEntity('note')(1)
+    client.mutate(endpoint('note', { local: (tx) => tx.delete(of, 1) })({}))
+    expect(warn.mock.calls).toEqual([])
   })
 })

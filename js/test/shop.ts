@@ -1,7 +1,7 @@
 import { onTestFinished, vi } from 'vitest'
 import { defineMutation, type Writing } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
-import { problemResponse, type FakeSocket, World } from './fake.js'
+import { type FakeSocket, problemResponse, World } from './fake.js'
 import { sumOf } from './table.js'
 
 const line = { of: 'line', key: ['ord', 'item'] }

@@ -23,7 +23,10 @@ afterEach(() => {
 
 it('send functions that were queued together keep their order', async () => {
   const { client } = new World()
-  const slow = defineMutation<{ n: number }>('slow', { once: false, send: ({ n }) => delay(50 - n).then(() => saved.push(n)) })
+  const slow = defineMutation<{ n: number }>('slow', {
+    once: false,
+    send: ({ n }) => delay(50 - n).then(() => saved.push(n)),
+  })
   for (const write of [slow({ n: 0 }), slow({ n: 1 }), save({ n: 2 })]) client.mutate(write)
   await vi.advanceTimersByTimeAsync(200)
   expect(saved).toEqual([0, 1, 2])

@@ -2,6 +2,7 @@
 import type { Hook, View } from '../bind.js'
 import { type Client, theClient } from '../client.js'
 import { canonical } from '../query/checksum.js'
+import { encodeInput } from '../socket/json.js'
 import { createChat } from './chat.js'
 import type { ChatOptions, ChatSession, ChatSessionHook } from './chat-types.js'
 import type { ChatMessage } from './types.js'
@@ -11,7 +12,7 @@ type Fixed<Row> = Pick<ChatOptions<Row>, 'id' | 'query' | 'client' | 'initial'>
 
 /** Returns a text that equal queries have in common. */
 export const keyOf = (query: ChatOptions['query']): string =>
-  canonical([query.query, JSON.parse(JSON.stringify(query.input ?? {}))])
+  canonical([query.query, JSON.parse(encodeInput(query.input ?? {}))])
 
 /**
  * Makes a chat that reads a component's latest options. An action that outlives a change of the

@@ -3,6 +3,7 @@ import type { ColumnType, Order } from '../match/index.js'
 import { withoutEmptyFields } from '../query/empty-fields.js'
 import type { QueryTranslator } from '../orm/query.js'
 import type { Shape } from '../socket/frames.js'
+import { definedEntities, inDevelopment } from './development.js'
 
 /** What a channel carries. A member left out is `unknown`. */
 export interface ChannelTypes {
@@ -121,6 +122,7 @@ export function defineQuery<Input = QueryInput, Row = AnyRow>(query: string, opt
  * ```
  */
 export function defineEntity<Row = AnyRow>(of: string): (id: RecordId) => RecordRef<Row> {
+  inDevelopment(() => definedEntities.add(of))
   return (id) => ({ of, id })
 }
 

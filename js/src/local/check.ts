@@ -1,44 +1,70 @@
+import type { LinkedClient } from '../client.js'
+import { definedEntities, inDevelopment, reportMistake } from '../held/development.js'
 import { canonical } from '../query/checksum.js'
+import { queriesOf } from '../query/query.js'
+import type { Columns, RecordRef } from '../write/tx.js'
+import type { AnyOptions } from '../write/types.js'
+import { entitiesOf } from './conditions.js'
 import type { Shown, Store } from './store.js'
 import type { Update } from './types.js'
 
-// Bundlers replace it, and leave out what is for development. A page without one is a production.
-declare const process: { readonly env: { readonly NODE_ENV?: string } }
+const report = ({ _write }: Update, mistake: string) =>
+  reportMistake(`the optimistic update of ${_write.name} ${mistake}`)
 
-/**
- * Runs a prediction for the first time. While an application is being developed it tells what is
- * wrong with it: that it throws, or that it gives something else when it is run again, as it will
- * be with each change from the server.
- */
-export function checked(name: string, store: Store, prediction: Update): void {
-  // A generated increment is not idempotent, and need not be.
-  if (!prediction._steps && typeof process !== 'undefined' && process.env.NODE_ENV !== 'production') {
-    const say = (what: string) => console.warn(`tidewire: the prediction of ${name} ${what}`)
-    const { now } = Date
-    const { random } = Math
-    const forbidden = (what: string, instead: string) => () => {
-      throw new Error(`${what} is another one in each replay: use ${instead}`)
-    }
-    Date.now = forbidden('Date.now', 'tx.now')
-    Math.random = forbidden('Math.random', 'the input')
-    try {
-      const again = new Map<string, Shown>()
-      store._preview(prediction, again)
-      const text = () => canonical([...again].map(([name, { row }]) => [name, row]))
-      const first = text()
-      store._preview(prediction, again)
-      if (text() !== first) say('gives something else when it is applied to its own result')
-    } catch (error) {
-      say(`throws, so the page does not show the write before the server has it: ${String(error)}`)
-      prediction._run = () => {}
-    } finally {
-      Date.now = now
-      Math.random = random
-    }
-  }
+/** Runs an update for the first time. One that throws shows nothing, and is not run again. */
+export function checked(
+  client: LinkedClient,
+  store: Store,
+  update: Update,
+  { local, _extends }: AnyOptions,
+): void {
+  const read: (RecordRef & { row: Columns | undefined })[] = []
   try {
-    prediction._touched = store._preview(prediction)
-  } catch {
-    prediction._run = () => {}
+    update._touched = store._preview(update, undefined, read)
+  } catch (error) {
+    update._run = () => {}
+    inDevelopment(() => report(update, `throws, so the page does not show it: ${String(error)}`))
+  }
+  inDevelopment(() => {
+    // A generated increment and a write that is sent once keep the values of their first run.
+    if (!update._steps && !update._options) checkReplay(store, update)
+    // The types of a generated mutation have checked the function that extends it.
+    if (local && !_extends) checkEntities(client, update, read)
+  })
+}
+
+/** Reports an update that gives something else when a change from the server runs it again. */
+function checkReplay(store: Store, update: Update): void {
+  const { now } = Date
+  const { random } = Math
+  const reporting = (call: () => number, name: string, instead: string) => () => {
+    report(update, `calls ${name}, which differs in each replay: use ${instead}`)
+    return call()
+  }
+  Date.now = reporting(now, 'Date.now', 'tx.now')
+  Math.random = reporting(random, 'Math.random', 'the input')
+  try {
+    const records = new Map<string, Shown>()
+    const [first, second] = [1, 2].map(() => {
+      store._preview(update, records)
+      return canonical([...records].map(([name, { row }]) => [name, row]))
+    })
+    if (first !== second) report(update, 'gives something else when it is applied to its own result')
+  } finally {
+    Date.now = now
+    Math.random = random
+  }
+}
+
+/** Reports an entity that neither a query nor a definition has, such as the name of a model. */
+function checkEntities(client: LinkedClient, update: Update, read: readonly RecordRef[]): void {
+  const shown = queriesOf(client)
+    .flatMap(({ _shape, _declared }) => _shape ?? _declared ?? [])
+    .flatMap(entitiesOf)
+  const known = new Set([...shown, ...definedEntities])
+  if (!known.size) return
+  for (const { of } of [...read, ...update._touched.values()]) {
+    if (known.has(of)) continue
+    report(update, `names the entity "${of}", but this page only knows: ${[...known].join(', ')}`)
   }
 }

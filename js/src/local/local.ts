@@ -286,7 +286,7 @@ class LocalClient implements Local {
       { name, input, at: Date.now(), definition },
       isOnce(options) ? options : undefined,
     )
-    checked(name, this._store, update)
+    checked(this.#client, this._store, update, options)
     const own = { ...update, _touched: withoutSiblings(options, update._touched) }
     const lookalikes = lookalikesOf(this._store, update)
     const before = this.#conflicts._baseline(options, own)

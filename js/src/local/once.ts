@@ -11,19 +11,19 @@
 import type { LinkedClient } from '../client.js'
 import { TidewireError } from '../error.js'
 import { attempt } from '../held/observable.js'
-import { queriesOf } from '../query/query.js'
-import { encodeJSON } from '../socket/json.js'
+import { bigintAsText, encodeJSON } from '../socket/json.js'
 import { keyed } from '../write/declared.js'
-import { parseName, renamed, temporaries, withoutKeys, withTemporaries } from '../write/keys.js'
+import { parseName, renamed, temporaries, withoutKeys } from '../write/keys.js'
 import { callOnce } from '../write/once.js'
 import type { Answer } from '../write/request.js'
-import type { Columns, Tx } from '../write/tx.js'
+import type { Columns } from '../write/tx.js'
 import type { AnyOptions, Writing } from '../write/types.js'
 import { Deferred, underway } from '../write/writing.js'
-import { levelsOf } from './conditions.js'
 import type { Dependencies } from './dependencies.js'
 import type { Overlay } from './overlay.js'
 import type { Queue } from './queue.js'
+import { Recording } from './recording.js'
+import { expectKeys } from './response-key.js'
 import { Ticket } from './ticket.js'
 import type { Update } from './types.js'
 
@@ -34,10 +34,7 @@ const ignore = () => {}
 
 /** The part of an input that is JSON. The overlay looks there for keys and for a row's values. */
 function jsonOf(input: unknown): unknown {
-  const replace = (_: string, value: unknown) => {
-    if (typeof value === 'bigint') return String(value)
-    return ArrayBuffer.isView(value) ? null : value
-  }
+  const replace = (name: string, value: unknown) => (ArrayBuffer.isView(value) ? null : bigintAsText(name, value))
   return JSON.parse(encodeJSON(input, replace))
 }
 
@@ -66,14 +63,29 @@ export class OnceWrites {
     // The ticket follows the update, which ends early if another user signs in.
     ticket._accepted._promise.catch(ignore)
     const settled = ticket._settled._promise.catch(ignore)
-    const update = attempt(() => this.#prepare(name, ...this.#predictable(input, options), ticket))
+    const [json, recording] = attempt(() => this.#predictable(input, options)) ?? []
+    const shown = options.local ? { ...options, local: recording?._play } : options
+    const update = recording && attempt(() => this.#prepare(name, json, shown, ticket))
     if (!update) return underway(name, callOnce(this.#client, name, options, input))
+    recording._isOutdated = this.#watchEarlier(update)
 
     const earlier = [...this.#running].filter(([other]) => overlaps(other, update)).map(([, ended]) => ended)
     const ended = new Deferred<void>()
     this.#running.set(update, ended._promise)
     this.#overlay._refresh(() => this.#queue._addUnqueued(update, ticket))
-    const accepted = this.#deliver(update, ticket._key, input, options)
+    let keysOf: (result: unknown) => unknown
+    const send = () => {
+      this.#overlay._refresh(() => this.#queue._markSent(ticket._key))
+      keysOf = expectKeys(this.#client, this.#overlay._store, update)
+      return callOnce(this.#client, name, options, this.#withRealKeys(input))
+    }
+    const sendLater = () => {
+      // The rows may have changed during the wait.
+      recording._erase()
+      update._saw = undefined
+      return send()
+    }
+    const accepted = this.#keysFor(update)?.then(sendLater) ?? send()
     const end = (answer?: Answer) => {
       this.#running.delete(update)
       this.#overlay._refresh(() => this.#queue._endUnqueued(ticket._key, answer))
@@ -83,7 +95,7 @@ export class OnceWrites {
     // of order, the later write therefore stays pending, or the earlier value would come back.
     const succeed = async (result: unknown) => {
       if (earlier.length) await Promise.all(earlier)
-      end({ result: this.#naming(update, result) })
+      end({ result: keysOf(result) })
     }
     accepted.then(succeed, () => end())
     const included = accepted.then(() => settled)
@@ -96,26 +108,39 @@ export class OnceWrites {
   }
 
   /**
-   * Returns the input and the options for the overlay. The `local` function gets a copy of the
-   * input that keeps values such as dates, and the same temporary keys in each replay.
+   * Returns the input for the overlay, and the recording of `local`. That function gets a copy of
+   * the input that keeps values such as dates.
    */
-  #predictable(input: unknown, options: AnyOptions): [input: unknown, options: AnyOptions] {
+  #predictable(input: unknown, { local, write }: AnyOptions): [json: unknown, Recording] {
     const { _keyOf: keyOf } = this.#overlay._store
-    const { local, write } = options
     const copy = renamed(input, keyOf)
     const own = write ? keyed(write, copy as Columns) : copy
-    const keys: string[] = []
-    const replay = (tx: Tx) => withTemporaries(keys, keyOf, () => local?.(tx, renamed(own, keyOf)))
-    return [jsonOf(own), local ? { ...options, local: replay } : options]
+    return [jsonOf(own), new Recording((tx) => local?.(tx, renamed(own, keyOf)), keyOf)]
   }
 
-  async #deliver({ _write: write }: Update, key: string, input: unknown, options: AnyOptions): Promise<unknown> {
-    const needed = temporaries(write.input).filter((id) => write.needs?.some((name) => parseName(name).id === id))
-    if (needed.length) await this.#named(needed)
-    this.#overlay._refresh(() => this.#queue._markSent(key))
+  /** Returns a function that tells whether an earlier write to an update's rows has just failed. */
+  #watchEarlier(update: Update): () => boolean {
+    const { _updates: shown } = this.#overlay
+    let pending = [...shown.values()].filter((other) => overlaps(other, update))
+    return () => {
+      const remaining = new Set(pending.length ? shown.values() : [])
+      const ended = pending.filter((other) => !remaining.has(other))
+      pending = pending.filter((other) => remaining.has(other))
+      return ended.some(({ _question }) => _question === undefined)
+    }
+  }
+
+  /** Waits for the keys that a write needs. It returns no promise if there are none. */
+  #keysFor({ _write: write }: Update): Promise<void> | undefined {
+    const isNeeded = (id: string) => write.needs?.some((name) => parseName(name).id === id)
+    const needed = temporaries(write.input).filter(isNeeded)
+    return needed.length ? this.#named(needed) : undefined
+  }
+
+  /** Returns the input for `send`, which has real keys in place of temporary ones. */
+  #withRealKeys(input: unknown): unknown {
     const hasKeys = temporaries(jsonOf(input)).length > 0
-    const sent = hasKeys ? withoutKeys(renamed(input, this.#overlay._store._keyOf)) : input
-    return callOnce(this.#client, write.name, options, sent)
+    return hasKeys ? withoutKeys(renamed(input, this.#overlay._store._keyOf)) : input
   }
 
   /** Resolves when the rows with these temporary keys have their real ones. */
@@ -132,26 +157,6 @@ export class OnceWrites {
       this.#waits.add(check)
       check()
     })
-  }
-
-  /**
-   * Returns the result as the overlay reads it. Its `id` becomes its `key` if the update has
-   * created one row whose key column is `id`. That row's own column `key` then does not count.
-   */
-  #naming({ _write: { creates = [] } }: Update, result: unknown): unknown {
-    const { id }: Columns = Object(result)
-    const rows = creates.map(parseName)
-    const isOneRow = new Set(rows.map((row) => String(row.id))).size === 1
-    if (!isOneRow || !['string', 'number', 'bigint'].includes(typeof id)) return result
-    const level = queriesOf(this.#client)
-      .flatMap(({ _shape, _declared }) => _shape ?? _declared ?? [])
-      .flatMap(levelsOf)
-      .find(({ of }) => of === rows[0]?.of)
-    if (level?.key.join() !== 'id') return result
-    // Drivers return a 64-bit integer as a bigint or as text, and rows have it as a number.
-    const type = level.order?.columns.find((column) => column.name === 'id')?.type
-    const isInteger = typeof id !== 'string' || type === 'int'
-    return { key: isInteger && Number.isSafeInteger(Number(id)) ? Number(id) : String(id) }
   }
 }
 

@@ -2,6 +2,7 @@ import type { LinkedClient } from '../client.js'
 import { orm } from '../held/orm.js'
 import { queriesOf } from '../query/query.js'
 import { createTimer } from '../socket/timer.js'
+import { withBigints } from '../write/bigints.js'
 import { pick } from '../write/conflict.js'
 import { predict } from '../write/declared.js'
 import { normalize } from '../write/input.js'
@@ -93,7 +94,8 @@ export class Overlay {
     const writes = write ? [write, ...(local ? [] : (write.also ?? [])).map((of) => ({ ...write, of }))] : []
     const store = this._store
     update._steps = steps && (update._steps ?? new Steps(store, () => update._write))
-    update._run = (tx) => {
+    update._run = (storeTx) => {
+      const tx = withBigints(storeTx)
       const rules = options.send ? undefined : options.input
       const sent = normalize(rules, renamed(input, store._keyOf) as Columns, { defaults: false })
       const current = normalize(rules, sent, { defaults: true })

@@ -328,8 +328,12 @@ export class Store implements Records {
   }
 
   /** Runs a prediction over what is shown, which stays as it is. Its changes go to `scratch`. */
-  _preview(prediction: Prediction, scratch = new Map<string, Shown>()): Map<string, Touch> {
-    return this._apply(prediction, scratch, undefined, this.#touched)
+  _preview(
+    prediction: Prediction,
+    scratch = new Map<string, Shown>(),
+    read?: Saw['_records'][number][],
+  ): Map<string, Touch> {
+    return this._apply(prediction, scratch, read, this.#touched)
   }
 
   /** Applies what a prediction changed to records at once. Lists follow with the next replay. */

@@ -4,6 +4,7 @@
  * JSON drops what is undefined, so `some: { id: undefined }` would become `some: {}`, which asks
  * for any related row. Such a `some` or `none` is therefore left out before the input is encoded.
  */
+import { bigintAsText } from '../socket/json.js'
 
 /** Whether a value has members, as opposed to one like a date, which has its own JSON. */
 const isGroup = (value: unknown): value is object => !!value && typeof value === 'object' && !('toJSON' in value)
@@ -24,7 +25,7 @@ export function withoutEmptyFields<Input>(input: Input): Input {
   const { filter } = Object(input)
   let hasDropped = false
   function drop(name: string, value: unknown): unknown {
-    if ((name !== 'some' && name !== 'none') || !isUnfilled(value)) return value
+    if ((name !== 'some' && name !== 'none') || !isUnfilled(value)) return bigintAsText(name, value)
     hasDropped = true
     return undefined
   }

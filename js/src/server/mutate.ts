@@ -1,5 +1,6 @@
 import { TidewireError } from '../error.js'
 import type { MutationRef } from '../mutation.js'
+import { encodeInput } from '../socket/json.js'
 import type { ReadOptions } from './read.js'
 import { Refusal } from './refusal.js'
 import { type Endpoint, request } from './request.js'
@@ -49,7 +50,7 @@ export async function mutate<Result>(
     method: 'POST',
     path: `mutations/${encodeURIComponent(write.mutation)}/as`,
     headers: { 'idempotency-key': key },
-    body: JSON.stringify({ actor, input: write.input }),
+    body: encodeInput({ actor, input: write.input }),
     expects: 'result',
   }).then(({ result, row }) => (row ?? result) as Result)
   return (write._options._names?.outcome(written) ?? written).catch((error: unknown) => {

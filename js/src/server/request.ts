@@ -1,4 +1,5 @@
 import { type ErrorDetails, TidewireError } from '../error.js'
+import { encodeInput } from '../socket/json.js'
 
 /** A Tidewire server, and how long to wait for it. */
 export interface Endpoint {
@@ -155,7 +156,8 @@ export function failure(kind: Failure['kind'], code: string, cause: string): Fai
 function queryString({ query = {} }: Call): string {
   const parameters = new URLSearchParams()
   for (const [name, value] of Object.entries(query)) {
-    if (value !== undefined) parameters.set(name, typeof value === 'string' ? value : JSON.stringify(value))
+    if (value === undefined) continue
+    parameters.set(name, typeof value === 'string' ? value : encodeInput(value))
   }
   const text = String(parameters)
   return text && `?${text}`

@@ -4,6 +4,7 @@ import { digest, fromSnapshot } from '../query/list.js'
 import { spellInput } from '../query/spelling.js'
 import type { WebSocketLike } from '../socket/connection.js'
 import type { Shape, WireMember } from '../socket/frames.js'
+import { encodeInput } from '../socket/json.js'
 import { StubStreams } from './stub-streams.js'
 
 /** What a test has said about a query. */
@@ -41,7 +42,7 @@ const SETTLE_TICKS = 256
 const UNLIMITED = { framesPerSecond: 1e9, frameBurst: 1e9 }
 
 const keyOf = (query: string, input: unknown = {}, reserved?: readonly string[]) =>
-  canonical([query, spellInput(JSON.parse(JSON.stringify(input)), reserved)])
+  canonical([query, spellInput(JSON.parse(encodeInput(input)), reserved)])
 
 /** The server's side of a test client: it answers from fixtures, in microtasks. */
 export class StubServer {

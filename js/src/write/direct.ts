@@ -1,5 +1,6 @@
 import type { LinkedClient } from '../client.js'
 import { TidewireError } from '../error.js'
+import { inDevelopment, reportMistake } from '../held/development.js'
 import { pageWide } from '../held/page.js'
 import { createBackoff } from '../socket/backoff.js'
 import type { Connection } from '../socket/connection.js'
@@ -287,6 +288,11 @@ const queues = /* @__PURE__ */ pageWide('queues', () => new WeakMap<LinkedClient
 
 /** Queues a write of a client that has no outbox. */
 export function writeDirectly(client: LinkedClient, name: string, input: unknown, options: AnyOptions): Writing {
+  inDevelopment(() => {
+    // Conflict detection runs the function too, to learn which columns it changes.
+    if (!options.local || options.conflict) return
+    reportMistake(`the optimistic update of ${name} needs a client with local: local()`)
+  })
   if (isOnce(options)) return underway(name, callOnce(client, name, options, input))
   const queue = queues.get(client) ?? new DirectQueue(client)
   queues.set(client, queue)

@@ -1,5 +1,5 @@
 import type { AnyRow } from '../held/definitions.js'
-import type { RecordId, RecordRef, Tx } from './tx.js'
+import type { GivenId, RecordId, RecordRef, Tx } from './tx.js'
 
 /** The row types of entities whose names and columns are not known to the type checker. */
 export type AnyEntities = Readonly<Record<string, AnyRow>>
@@ -16,18 +16,18 @@ type Change<Row> = Partial<Row> | ((row: Row) => Partial<Row>)
 export interface EntityTx<Entities = AnyEntities> extends Pick<Tx, 'now'> {
   /** The record as it is shown: frozen. Undefined if no list has it. */
   get<Row>(record: RecordRef<Row>): Row | undefined
-  get<Row>(of: Entity<Row>, id: RecordId): Row | undefined
-  get<Name extends keyof Entities>(of: Name, id: RecordId): Entities[Name] | undefined
+  get<Row>(of: Entity<Row>, id: GivenId): Row | undefined
+  get<Name extends keyof Entities>(of: Name, id: GivenId): Entities[Name] | undefined
   /** A new record. The columns of its primary key are set from the id. */
   insert<Row>(record: RecordRef<Row>, row: Partial<Row>): void
-  insert<Row>(of: Entity<Row>, id: RecordId, row: Partial<Row>): void
-  insert<Name extends keyof Entities>(of: Name, id: RecordId, row: Partial<Entities[Name]>): void
+  insert<Row>(of: Entity<Row>, id: GivenId, row: Partial<Row>): void
+  insert<Name extends keyof Entities>(of: Name, id: GivenId, row: Partial<Entities[Name]>): void
   /** Changes columns of a record. Does nothing if no list has it. */
   update<Row>(record: RecordRef<Row>, change: Change<Row>): void
-  update<Row>(of: Entity<Row>, id: RecordId, change: Change<Row>): void
-  update<Name extends keyof Entities>(of: Name, id: RecordId, change: Change<Entities[Name]>): void
+  update<Row>(of: Entity<Row>, id: GivenId, change: Change<Row>): void
+  update<Name extends keyof Entities>(of: Name, id: GivenId, change: Change<Entities[Name]>): void
   delete(record: RecordRef<unknown>): void
-  delete(of: Entity<unknown> | keyof Entities, id: RecordId): void
+  delete(of: Entity<unknown> | keyof Entities, id: GivenId): void
 }
 
 /** Lets a `Tx` take definitions and references. */

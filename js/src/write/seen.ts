@@ -4,6 +4,7 @@ import { canonical } from '../query/checksum.js'
 import { includedIn } from '../query/included.js'
 import { queriesOf } from '../query/query.js'
 import { type Fingerprint, sameIdentity } from '../socket/identity.js'
+import { withBigints } from './bigints.js'
 import { comparedColumns, pick } from './conflict.js'
 import { predict } from './declared.js'
 import { nameOf } from './keys.js'
@@ -49,13 +50,13 @@ export class Seen {
       const name = nameOf(of, id)
       changes.set(name, { ...changes.get(name), ...(typeof change === 'function' ? change(row as never) : change) })
     }
-    const tx: Tx = {
+    const tx = withBigints({
       now: new Date().toISOString(),
       get: (of, id) => this.#get(of, id) as never,
       insert: update,
       update,
       delete() {},
-    }
+    })
     try {
       if (options.write) predict(options.write, tx, input as Columns, undefined, undefined)
       else options.local?.(orm._tx?.(tx) ?? tx, input)

@@ -1,5 +1,6 @@
 /** One attempt at a write through its mutation's `send` function. */
 import { TidewireError } from '../error.js'
+import { inDevelopment, reportMistake } from '../held/development.js'
 import type { MutationRef } from '../mutation.js'
 import { isResponse } from '../platform.js'
 import { canonical, checksum } from '../query/checksum.js'
@@ -12,15 +13,15 @@ import { copyInput, resultOf, underway } from './writing.js'
 export const isOnce = ({ send, once }: AnyOptions): boolean => !!send && once !== false
 
 /** Calls a mutation's `send` function, and returns what that returns. */
-export function invoke(
-  name: string,
-  options: AnyOptions,
-  input: unknown,
-  context: SendContextWithMutate,
-): unknown {
+export function invoke(name: string, options: AnyOptions, input: unknown, context: SendContextWithMutate): unknown {
   // A write that an earlier page has queued keeps its key, whatever `once` says now.
   const { send } = options as AnyOptions & { once: false }
-  return send?.(input, context)
+  const result = send?.(input, context)
+  inDevelopment(() => {
+    if (result !== undefined) return
+    reportMistake(`the send function of ${name} returns no promise, so its write ends too early`)
+  })
+  return result
 }
 
 /** A write, and the means of the queue that sends it. */

@@ -2,7 +2,7 @@ import type { MutationRef } from '../mutation.js'
 import type { MutationTranslator } from '../orm/mutation.js'
 import type { DeclaredStep, DeclaredWrite } from './declared.js'
 import type { InputRule } from './input-values.js'
-import type { Before, Conflict, Tx } from './tx.js'
+import type { Before, Conflict, GivenId, Tx } from './tx.js'
 
 /** What a `send` function with `once: false` gets beside the input. */
 export interface SendContext {
@@ -74,9 +74,10 @@ export interface CommonOptions<Input> {
   readonly redirect?: 'success' | undefined
   /**
    * The prediction: what the write will change, as far as the page can tell. It is replayed over
-   * each change from the server, so it gives the same when applied to its own result.
+   * each change from the server, so it gives the same when applied to its own result. That of a
+   * `send` which is called once need not, because its values are kept.
    */
-  readonly local?: ((tx: Tx, input: Input) => void) | undefined
+  readonly local?: ((tx: Tx<GivenId>, input: Input) => void) | undefined
   /** `local` runs after the update of `write` or `steps`, and not in its place. */
   readonly _extends?: boolean
   /** What the server has declared that it does: then `local` is not needed. */

@@ -1,7 +1,7 @@
 /** What `client.mutate` takes and returns, with and without an outbox. */
 import { TidewireError } from '../error.js'
 import { warn } from '../held/hold.js'
-import { encodeJSON } from '../socket/json.js'
+import { encodeInput } from '../socket/json.js'
 import type { Answer } from './request.js'
 import type { AnyOptions, Progress, Writing } from './types.js'
 
@@ -12,7 +12,7 @@ const exceeds = (value: unknown, depth: number): boolean =>
 
 /** A JSON copy of a write's input. Throws DATA_INVALID. */
 export function copyInput(input: unknown): unknown {
-  const copy: unknown = JSON.parse(encodeJSON(input))
+  const copy: unknown = JSON.parse(encodeInput(input))
   if (!exceeds(copy, MAX_DEPTH)) return copy
   throw new TidewireError('DATA_INVALID', { cause: `the input is nested more than ${MAX_DEPTH} levels deep` })
 }

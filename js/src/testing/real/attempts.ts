@@ -3,7 +3,7 @@ import { TidewireError } from '../../error.js'
 import type { QueryRef } from '../../held/definitions.js'
 import type { MutationRef } from '../../mutation.js'
 import { randomId } from '../../socket/id.js'
-import { encodeJSON } from '../../socket/json.js'
+import { encodeInput } from '../../socket/json.js'
 import type { Answer, Problem } from '../../write/request.js'
 import type { Columns, RecordId } from '../../write/tx.js'
 import { resultOf } from '../../write/writing.js'
@@ -25,7 +25,7 @@ export interface Outcome {
 const DENIALS = ['TOPIC_FORBIDDEN', 'SOCKET_UNAUTHENTICATED', 'WRITE_FORBIDDEN', 'RECORD_GONE', 'MUTATION_REFUSED']
 
 const verdictOf = ({ code }: TidewireError) => (DENIALS.includes(code) ? 'denied' : 'failed')
-const callOf = (name: string, input: unknown) => `${name}(${encodeJSON(input ?? {})})`
+const callOf = (name: string, input: unknown) => `${name}(${encodeInput(input ?? {})})`
 const saying =
   (...lines: string[]) =>
   async () =>
@@ -58,7 +58,7 @@ export class Attempts {
     const { rules = [], lookup, keys = [] } = this.#facts.mutations[mutation] ?? {}
     try {
       const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': randomId() }
-      const body = `{"input":${encodeJSON(input)}}`
+      const body = `{"input":${encodeInput(input)}}`
       const text = await this.#request('POST', `mutations/${encodeURIComponent(mutation)}`, headers, body)
       const answered = resultOf(options, JSON.parse(text) as Answer)
       const result = options._names?.result.to('page', answered) ?? answered

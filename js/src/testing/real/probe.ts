@@ -9,7 +9,7 @@ import type { QueryRef } from '../../held/definitions.js'
 import { createHub } from '../../query/hub.js'
 import type { List } from '../../query/list.js'
 import { createSharedQuery } from '../../query/query.js'
-import { encodeJSON } from '../../socket/json.js'
+import { encodeInput } from '../../socket/json.js'
 import { createReach } from '../../write/reach.js'
 import { Deferred } from '../../write/writing.js'
 
@@ -39,7 +39,7 @@ async function connected<T>(options: ClientOptions, run: Run<T>, signal?: AbortS
 export function readNow(options: ClientOptions, ref: QueryRef<unknown>, signal?: AbortSignal): Promise<List> {
   const run: Run<List> = (core, outcome) => {
     const hub = createHub(core._link)
-    const input = JSON.parse(encodeJSON(ref.input ?? {}))
+    const input = JSON.parse(encodeInput(ref.input ?? {}))
     const query = core._shared('query', () => createSharedQuery(core._link, hub, ref.query, input, undefined))
     // The server may have had the result already, and its change feed may be behind.
     const reach = createReach({ ...core, _hub: hub } as unknown as LinkedClient, check)

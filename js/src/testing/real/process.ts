@@ -3,6 +3,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
+import { bigintAsText } from '../../socket/json.js'
 import { Deferred } from '../../write/writing.js'
 import type { TestServerOptions } from './types.js'
 
@@ -53,7 +54,7 @@ export class ServerProcess {
 
   async _request<Result>(request: object): Promise<Result> {
     if (this.#gone) throw this.#gone
-    const line = JSON.stringify(request, (_, value) => (typeof value === 'bigint' ? String(value) : value))
+    const line = JSON.stringify(request, bigintAsText)
     const response = new Deferred()
     this.#waiting.push(response)
     this.#child.stdin.write(`${line}\n`)
