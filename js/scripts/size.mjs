@@ -10,7 +10,7 @@ const sizes = JSON.parse(readFileSync(RECORD, 'utf8'))
 
 const budgets = [
   { name: 'client', entries: ['index'], kilobytes: 29 },
-  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 74 },
+  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 75 },
   {
     name: 'client with tidewire/local and tidewire/orm',
     entries: ['index', 'local/index', 'orm/index'],

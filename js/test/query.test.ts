@@ -407,7 +407,9 @@ describe('who holds a live query', () => {
   // Shows K06.
   it('an input without a JSON form is refused, and nothing throws', async () => {
     const world = new World()
-    const query = world.client.query({ query: 'q', input: { n: 1n } })
+    const cycle: { self?: unknown } = {}
+    cycle.self = cycle
+    const query = world.client.query({ query: 'q', input: { cycle } })
     const listener = vi.fn()
     query.subscribe(listener)
     expect(listener).toHaveBeenCalledExactlyOnceWith({ status: 'refused', error: expect.objectContaining({ code: 'DATA_INVALID' }), rows: [] })

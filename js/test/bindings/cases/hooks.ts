@@ -215,7 +215,11 @@ export function cases({ mount, text, unmount, render, hydrate, ...driver }: Driv
     cycle.self = cycle
     const said: Record<string, unknown> = { big: 'x'.repeat(2000), cycle, good: 'x' }
     const Page: Component = ({ useLiveQuery, useMessages, usePresence }, id) => {
-      const all = [usePresence(() => room({ n: 1 }), () => said[id()]), useMessages(() => room({ n: '' })), useLiveQuery(() => ({ query: 'q', input: { n: 1n } }))]
+      const all = [
+        usePresence(() => room({ n: 1 }), () => said[id()]),
+        useMessages(() => room({ n: '' })),
+        useLiveQuery(() => ({ query: 'q', input: { cycle } })),
+      ]
       return () => all.map(({ error }) => error?.code).join()
     }
     await mount(Page, 'big')
