@@ -123,7 +123,8 @@ postgres:
   read_connections: 0  # 0 is a share of connections; a number raises connections if need be
   write_connections: 0
   transaction_bytes: 67108864
-  # utc reads and writes timestamp columns as UTC instants, as most ORMs do.
+  # utc reads and writes timestamp columns as UTC instants, as most ORMs do; it is the default
+  # if the database is in UTC. local leaves them without a zone.
   timestamps: ""
   # How actors appear to the policies of entities with row_security. Empty values fit Supabase.
   row_security:
@@ -174,7 +175,7 @@ queries: []
 #  - name: feed
 #    entity: card
 #    where: created_at > $now - interval '7 days'
-#    every: 1m # makes $now the server's clock
+#    every: 1m # how often $now advances
 #    orders: {new: created_at DESC, title: title} # the client chooses one
 #    filter: [title, position] # what the client may test
 #    sort: [position, created_at] # and sort by

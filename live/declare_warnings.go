@@ -63,12 +63,18 @@ func (w *warnings) rouse() {
 // warningsRetry is how long a check waits after the database has not answered.
 const warningsRetry = 30 * time.Second
 
-// refuseBypasses returns an error if a declaration gets past policies. It waits for the database,
-// and returns nil when ctx ends.
-func (d *declarations) refuseBypasses(ctx context.Context, failures *slog.Logger) error {
+// refuseAtStart returns an error if a declaration gets past policies, or has times in an unknown
+// zone. It waits for the database, and returns nil when ctx ends.
+func (d *declarations) refuseAtStart(ctx context.Context, failures *slog.Logger) error {
 	delay := backoff.Backoff{Max: 5 * time.Second}
 	for attempt := 1; ; attempt++ {
-		err := d.check(ctx)
+		err := d.requireZones(ctx)
+		if errors.Is(err, ErrRefused) {
+			return err
+		}
+		if err == nil {
+			err = d.check(ctx)
+		}
 		if err == nil {
 			break
 		}

@@ -56,7 +56,6 @@ var timedQueries = []struct {
 	{"note", query.Definition{Name: "count", Values: map[string]string{"n": "count(*)"}}},
 	{"post", query.Definition{Name: "posts"}},
 	{"post", query.Definition{Name: "postCount", Values: map[string]string{"n": "count(*)"}}},
-	{"post", query.Definition{Name: "before", Where: "starts < $now"}},
 	{"trial", query.Definition{Name: "trials"}},
 	{"vague", query.Definition{Name: "vague"}},
 	{"desk", query.Definition{Name: "desks", Include: map[string]query.Include{"tickets": {Many: "ticket", By: "desk"}}}},
@@ -375,14 +374,6 @@ func TestEveryOfAnEntityBoundsAnUnknownBoundary(t *testing.T) {
 		if frames, resumes := vague.Since(version, 0); resumes {
 			w.t.Errorf("a client resumes across the end with %d frames", len(frames))
 		}
-	})
-}
-
-func TestClockOfAnEntityLeavesAnInputNamedNow(t *testing.T) {
-	withTime(t, "INSERT INTO posts VALUES (1, 7, 5, @20), (2, 7, 50, @20), (3, 7, 5, @0)", func(w *timed) {
-		en, err := w.e.Acquire(w.t.Context(), "before", []byte(`{"now":10}`), nil)
-		w.check(err)
-		w.want(en, "1")
 	})
 }
 

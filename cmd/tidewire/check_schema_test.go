@@ -58,6 +58,6 @@ func TestJSONSchemaDescriptionsFollowTheReference(t *testing.T) {
 	}
 	testenv.Written(t, "internal/config/descriptions.tsv", []byte(text), *update)
 	if !*update {
-		wantInText(t, mustRun(t, "check", "--schema"), `"description": "SQL condition for readable rows."`)
+		wantInText(t, mustRun(t, "check", "--schema"), `"description": "SQL condition for readable rows. Required`)
 	}
 }

@@ -60,6 +60,8 @@ func (d *dev) withPreviews(ctx context.Context, cfg config.Config) (config.Confi
 		prefix, guard = "dev.", server.StartPageGuard
 	} else if plan.UTC() && cfg.Postgres.Timestamps == "" {
 		cfg.Postgres.Timestamps = "utc"
+	} else if plan.UnknownZone() != "" && cfg.Postgres.Timestamps == "" {
+		cfg.Postgres.Timestamps = "local"
 	}
 	cfg.Entities, cfg.Queries = slices.Clip(cfg.Entities), slices.Clip(cfg.Queries)
 	for i, e := range plan.Entities {

@@ -20,7 +20,7 @@ func (d *dev) writeTypes(ctx context.Context, cfg config.Config) error {
 		return nil
 	}
 	cfg.TLS = config.TLS{}
-	text, hint, err := typegen.Generate(ctx, cfg, d.typing, 0)
+	text, err := typegen.Generate(ctx, cfg, d.typing, 0)
 	if err != nil {
 		return err
 	}
@@ -44,8 +44,5 @@ func (d *dev) writeTypes(ctx context.Context, cfg config.Config) error {
 		return errors.Join(err, os.Remove(temporary))
 	}
 	d.Log.Info("types written", "file", d.types)
-	if hint != "" {
-		d.Log.Warn(hint)
-	}
 	return nil
 }

@@ -146,12 +146,3 @@ func TestARefusalOfPostgreSQLEndsServe(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-func TestDoctorWarnsOfTimeParametersOnSQLite(t *testing.T) {
-	t.Parallel()
-	path, _ := sqliteFile(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, at DATETIME)")
-	yaml := "database: sqlite:" + path + "\nqueries: [{name: q, from: t, where: at >= $t, input: [{name: t, type: timestamptz}], guard: public}]"
-	if out, _, err := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml)); err != nil || !strings.Contains(out, "$t as ISO 8601") {
-		t.Errorf("doctor = %v:\n%s", err, out)
-	}
-}

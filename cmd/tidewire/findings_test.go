@@ -26,7 +26,6 @@ const mistakenDeclarations = `entities:
   - {name: page, from: pages, visible: "TRUE"}
 queries:
   - {name: paid, entity: person, where: salary = $amount, guard: public}
-  - {name: recent, entity: page, where: id > $now, guard: public}
 documents:
   - {pattern: 'page.{id}', guard: public, row: {entity: page, write: "TRUE"}, updates: edits}
 mutations:
@@ -42,12 +41,10 @@ type mistake struct {
 
 var mistakes = []mistake{
 	{code: "HIDDEN_DATA_PROBE", subject: "paid", inFile: true},
-	{code: "QUERY_CLIENT_CLOCK", subject: "recent"},
 	{code: "DOCUMENT_WITHOUT_INDEX", subject: "page.{id}"},
 	{code: "MUTATION_RISK", subject: "stamp"},
 	{code: "KEY_REUSED", subject: "page.{id}", only: "sqlite"},
 	{code: "RULE_TIME_FORMAT", subject: "staff.ends", only: "sqlite"},
-	{code: "MUTATION_TIME_FORMAT", subject: "stamp", only: "sqlite"},
 }
 
 // soundConfig returns a configuration without declarations, over a new database.

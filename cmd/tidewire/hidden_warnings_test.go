@@ -20,16 +20,16 @@ queries: [{name: people, entity: person, where: `+where+`, guard: public}]`))
 
 func TestReturnedRowsCanBeWithheld(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, engine string) {
-		b := newWriteBed(t, engine, "CREATE TABLE invites (id integer PRIMARY KEY, token text DEFAULT 'secret')")
+		b := newWriteBed(t, engine, "CREATE TABLE invites (id integer PRIMARY KEY, label text DEFAULT 'secret')")
 		config := b.config + `mutations:
   - {name: sent, guard: public, unfiltered: true, sql: ["INSERT INTO invites (id) VALUES ($id) RETURNING *"]}
   - {name: withheld, guard: public, unfiltered: true, withhold_rows: true, sql: ["INSERT INTO invites (id) VALUES ($id) RETURNING *"]}`
 		path := writeConfig(t, config)
 		b.node = serve(t, config, nil)
-		wantInText(t, b.write(1, "sent", `{"id":1}`), `"token":"secret"`)
+		wantInText(t, b.write(1, "sent", `{"id":1}`), `"label":"secret"`)
 		wantInText(t, b.write(1, "withheld", `{"id":2}`), `200 {"result":null}`)
 		wantInText(t, b.write(1, "sent", `{"id":2}`), "UNIQUE") // the withheld write has happened
-		if types := mustRun(t, "types", "-c", path); strings.Count(types, "readonly token") != 1 {
+		if types := mustRun(t, "types", "-c", path); strings.Count(types, "readonly label") != 1 {
 			t.Errorf("want the row type for sent alone:\n%s", types)
 		}
 	})

@@ -142,7 +142,7 @@ func TestTimeLimitIsNoOutage(t *testing.T) {
 			return out.String()
 		},
 		"types": func(ctx context.Context) string {
-			_, _, err := typegen.Generate(ctx, cfg, typegen.Options{}, testenv.Patience)
+			_, err := typegen.Generate(ctx, cfg, typegen.Options{}, testenv.Patience)
 			if exitCode(err) != exitAway {
 				t.Errorf("types = %v, want exit code %d", err, exitAway)
 			}

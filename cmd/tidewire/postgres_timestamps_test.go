@@ -1,3 +1,5 @@
+//go:build unix
+
 package main
 
 import (
@@ -20,8 +22,11 @@ queries:
 mutations:
   - {name: add, entity: event, insert: {id: $id, dueAt: $at, times: $times, seen: $now}, guard: public}
 `
-	db.doctor(yaml, true, "set postgres.timestamps to utc")
-	db.doctor(yaml, true, "$now is an input that the client chooses")
+	wantConfigError(t, refusalOf(t, "serve", "-c", writeConfig(t, db.config(yaml))), "Asia/Tokyo", "postgres: {timestamps: utc}", "(line ")
+	db.doctor(yaml, false, "postgres: {timestamps: local}")
+	generated, _ := initProject(t, "--database", db.url)
+	wantInText(t, fileText(generated), "timestamps: local")
+	serveProject(t, generated)
 	s := serve(t, db.config(yaml+"postgres: {timestamps: utc}"), nil)
 	all := watch(t, s, "all", "ann", nil)
 	applyMutation(t, s, "add", "1", `{"id":1,"at":"2026-07-01T02:00:00+02:00","times":["2026-07-01T02:00:00+02:00"]}`)
@@ -33,6 +38,21 @@ mutations:
 			t.Errorf("%s: %s", at, body)
 		}
 	}
+}
+
+// Summer time begins in Berlin at 01:00 UTC on 28 March 2021.
+func TestTimestampIsAnInstantByDefaultInUTC(t *testing.T) {
+	t.Parallel()
+	db := newAppDB(t, testenv.Postgres(t), `CREATE TABLE events (id int PRIMARY KEY, due timestamp);
+		INSERT INTO events VALUES (1, '2021-03-27 23:30'); ALTER ROLE CURRENT_USER SET timezone = 'Etc/UTC'`)
+	s := serve(t, db.config(`entities: [{name: event, from: events, writable: [due]}]
+queries: [{name: all, entity: event, order: id, guard: public}]
+mutations: [{name: add, entity: event, insert: {id: $id, due: $at}, guard: public}]`), nil)
+	applyMutation(t, s, "add", "1", `{"id":2,"at":"2021-03-28T03:00:00+02:00"}`)
+	applyMutation(t, s, "add", "2", `{"id":3,"at":"2021-03-28T12:00:00"}`) // An older page has queued it.
+	db.want("SELECT string_agg(due::text, ', ' ORDER BY id) FROM events WHERE id > 1", "2021-03-28 01:00:00, 2021-03-28 12:00:00")
+	watch(t, s, "all", "ann", nil).wants(
+		`{"due":"2021-03-27T23:30:00Z","id":1}`, `{"due":"2021-03-28T01:00:00Z","id":2}`, `{"due":"2021-03-28T12:00:00Z","id":3}`)
 }
 
 func TestRejectedDateNamesTheSettingForTimestamps(t *testing.T) {
@@ -53,7 +73,7 @@ mutations:
   - {name: free, entity: slot, delete: true, guard: public}
 `
 	const date, advice = `"2027-01-31T12:00:00.000Z"`, "set postgres.timestamps to utc"
-	s := serve(t, db.config(yaml), nil)
+	s := serve(t, db.config(yaml+"postgres: {timestamps: local}"), nil)
 	for name, input := range map[string]string{
 		"after":    `{"at":` + date + `}`,
 		"zoned":    `{"at":` + date + `}`,

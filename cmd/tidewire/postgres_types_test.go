@@ -235,7 +235,7 @@ func TestPostgresIsTheOracleForEveryType(t *testing.T) {
 	db.want(`SELECT string_agg(typname, ' ') FROM pg_type WHERE typtype IN ('b', 'r', 'm') AND typarray <> 0
 		AND typname !~ '^reg|^gtsvector|^ghstore|_gist$|_gkey$'
 		AND oid NOT IN (SELECT atttypid FROM pg_attribute JOIN pg_class c ON c.oid = attrelid WHERE relnamespace = 'public'::regnamespace)`, "")
-	s := serve(t, db.config("postgres: {replication_url: '"+db.admin+"'}\nentities:"+entities+"\nqueries:"+queries+"\nmutations:"+mutations), nil)
+	s := serve(t, db.config("postgres: {timestamps: local, replication_url: '"+db.admin+"'}\nentities:"+entities+"\nqueries:"+queries+"\nmutations:"+mutations), nil)
 	for _, check := range checks {
 		check(s)
 	}

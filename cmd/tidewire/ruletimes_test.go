@@ -61,11 +61,7 @@ func TestTheZoneOfATimestampInARuleIsAskedFor(t *testing.T) {
 	db.Exec("CREATE TABLE links (id int PRIMARY KEY, ends timestamp, starts text); INSERT INTO links VALUES (1, NULL, 'soon')")
 	db.Exec(`ALTER DATABASE "` + db.Column("SELECT current_database()")[0] + `" SET timezone = 'America/New_York'`)
 	yaml := openConfig + "database: " + db.Source + "\nentities: [{name: link, from: links, visible: ends > $now AND starts < $now}]\n"
-	for setting, want := range map[string]bool{"": true, "postgres: {timestamps: local}": false} {
-		out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, yaml+setting))
-		wantInText(t, out, "links.starts holds values that are no times")
-		if strings.Contains(out, "links.ends has no time zone") != want {
-			t.Errorf("with %q, want the question to be asked: %v\n%s", setting, want, out)
-		}
-	}
+	out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, yaml))
+	wantInText(t, out, "FAIL", "links.ends is a timestamp without a time zone")
+	wantInText(t, mustRun(t, "doctor", "-c", writeConfig(t, yaml+"postgres: {timestamps: local}")), "links.starts holds values that are no times")
 }

@@ -15,7 +15,7 @@ const timedTotalsSchema = `CREATE TABLE crew (id integer PRIMARY KEY, org intege
 	INSERT INTO crew VALUES (1, 1, 'ann', '2200-01-01 00:00:00'), (2, 2, 'ann', '2001-01-01 00:00:00');
 	INSERT INTO site VALUES (1, 1), (2, 2), (3, 3);
 	INSERT INTO job VALUES (1, 1, '2001-01-01 00:00:00'), (2, 1, '2001-01-01 00:00:00'), (3, 1, '2200-01-01 00:00:00'),
-		(4, 2, '2001-01-01 00:00:00'), (5, 3, '2001-01-01 00:00:00');`
+		(4, 2, '2001-01-01 00:00:00'), (5, 3, '2001-01-01 00:00:00'); ALTER TABLE job ADD note text;`
 
 const timedTotalsPolicies = `CREATE ROLE %[1]s; GRANT %[1]s TO %[2]s; GRANT SELECT ON crew, site, job TO %[1]s;
 	ALTER TABLE site ENABLE ROW LEVEL SECURITY; ALTER TABLE job ENABLE ROW LEVEL SECURITY;
@@ -49,8 +49,8 @@ entities: [{name: site, from: site, row_security: true}, {name: job, from: job, 
 // A total that no proof decides gets a hint from doctor, and is served after a start and a reload.
 func TestTotalsWithoutProofsAreCheckedAndServed(t *testing.T) {
 	t.Parallel()
-	// The warning about this query comes with the other findings of the database.
-	const last = "\n  - {name: last, from: crew, where: id > $now, guard: public}\n"
+	// The warning about this mutation comes with the other findings of the database.
+	const last = "\nmutations: [{name: last, entity: job, update: {note: Copy of $note}, guard: 'false'}]\n"
 	for _, c := range []struct{ name, membership, query, want string }{
 		{"overdue", "", "where: due < $now, every: 1m", `{"n":3}`},
 		{"expiring", "AND ends > $now", "", `{"n":3}`},
@@ -66,7 +66,7 @@ func TestTotalsWithoutProofsAreCheckedAndServed(t *testing.T) {
 				wantInText(t, out, `query "total": the rule of "job" keeps rows`)
 
 				wantServed := func(s reloadable) {
-					wantNotInText(t, s.logWith("QUERY_CLIENT_CLOCK", 1), "CHECK_INCOMPLETE")
+					wantNotInText(t, s.logWith("MUTATION_RISK", 1), "CHECK_INCOMPLETE")
 					s.want("backend-key-0123456789", "GET /v1/findings", http.StatusOK, "!QUERY_CHECK_FAILED")
 					wantInText(t, mustRun(t, "query", "total", "--once", "--url", s.url, "--token", token(t, "ann", nil)), c.want)
 					orPanic(0, s.stop())

@@ -36,12 +36,9 @@ func (c *typesCmd) Run(ctx context.Context, p *program) error {
 	}
 	options := typegen.Options{Local: c.Local, ORM: c.ORM}
 	if c.Check == "" {
-		text, hint, err := typegen.Generate(ctx, cfg, options, c.Timeout)
+		text, err := typegen.Generate(ctx, cfg, options, c.Timeout)
 		if err != nil {
 			return err
-		}
-		if hint != "" {
-			_, _ = fmt.Fprintln(p.stderr, "tidewire: types:", hint)
 		}
 		_, err = p.stdout.Write(text)
 		return err

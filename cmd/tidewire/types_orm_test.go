@@ -37,20 +37,11 @@ func TestTypesWithORMKeepTheFingerprints(t *testing.T) {
 	}
 }
 
-func TestTypesWithORMSayWhyATimeStaysText(t *testing.T) {
+func TestTypesWithORMKeepALocalTimeAsText(t *testing.T) {
 	t.Parallel()
 	_, config := ormFixture(t)
-	for setting, wantHint := range map[string]bool{"": true, "timestamps: local": false} {
-		conf := config("timestamps: utc", setting, "type: timestamptz", "type: timestamp")
-		out, hint, err := tw(t, nil, "types", "-c", conf, "--orm")
-		if err != nil {
-			t.Fatal(err)
-		}
-		wantInText(t, out, "readonly createdAt: string\n", "readonly dueAt: Date | null\n")
-		if strings.Contains(hint, "created_at") != wantHint || strings.Contains(hint, "postgres.timestamps") != wantHint {
-			t.Errorf("with %q, the hint is %q", setting, hint)
-		}
-	}
+	local := config("timestamps: utc", "timestamps: local", "type: timestamptz", "type: timestamp")
+	wantInText(t, mustRun(t, "types", "-c", local, "--orm"), "readonly createdAt: string\n", "readonly dueAt: Date | null\n")
 }
 
 func TestTypesCheckHonorsORM(t *testing.T) {

@@ -132,6 +132,7 @@ func TestTypesKnowArraysAndWhatANewRecordHas(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, _, err := tw(t, nil, "types", "-c", writeConfig(t, "database: "+url+`
+postgres: {timestamps: local}
 entities: [{name: card, from: cards, hide: [hidden], writable: [title, tags, lane]}]
 queries: [{name: board, entity: card, guard: public}]
 mutations:

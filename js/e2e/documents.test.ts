@@ -313,7 +313,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
     }
     const tables = Object.keys(policies)
     const ddl = Object.entries(policies).map(
-      ([table, policy]) => `CREATE TABLE ${table} (id bigint PRIMARY KEY); GRANT SELECT ON ${table} TO authenticated;
+      ([table, policy]) => `CREATE TABLE ${table} (id bigserial PRIMARY KEY); GRANT SELECT ON ${table} TO authenticated;
       CREATE TABLE ${table}_updates (id bigserial PRIMARY KEY, page_id bigint REFERENCES ${table}, data bytea);
       ALTER TABLE ${table} ENABLE ROW LEVEL SECURITY; CREATE POLICY members ON ${table} FOR SELECT USING (${policy});`,
     )

@@ -148,7 +148,7 @@ queries: [{name: chat, entity: chat, where: id = $id, include: {saved: {many: me
 mutations: [{name: rename, entity: chat, update: {title: $title}, guard: authenticated}]
 durable_streams:
   - {pattern: 'reply.idle.{run}', guard: authenticated, lease: 2s}
-  - {pattern: 'reply.{chat}.{run}', guard: authenticated, lease: 1h, row: {entity: chat, key: {id: chat}, write: 'TRUE'}}
+  - {pattern: 'reply.{chat}.{run}', guard: authenticated, lease: 1h, row: {entity: chat, key: {id: chat}, write: 'TRUE', never_reused: true}}
 `
   nodes = [await DemoServer.start(config), await DemoServer.start(config)]
   balancer = await startBalancer(nodes[0] as DemoServer)

@@ -38,6 +38,8 @@ type clockTest struct {
 	admits bool
 	// unreadable is set once memory has met a value that is no time. Such a row is in no result.
 	unreadable *atomic.Bool
+	// fixed is the instant of an input, which takes the place of the clock: see [opInstant].
+	fixed *time.Time
 }
 
 // ruleClocks are the comparisons with the clock in the access rules of a query.
@@ -123,13 +125,18 @@ func (t *clockTest) holds(v row.Value, at time.Time) Truth {
 	if v.IsNull() {
 		return Unknown
 	}
+	if t.fixed != nil {
+		at = *t.fixed
+	}
 	var order int
 	if t.reader == nil {
 		order = t.compare(v, at)
 	} else if millis, readable := t.reader.Instant(v); readable {
 		order = t.compareInstant(millis, at)
 	} else {
-		t.unreadable.Store(true)
+		if t.fixed == nil {
+			t.unreadable.Store(true)
+		}
 		return truth(t.denies)
 	}
 	switch t.op {

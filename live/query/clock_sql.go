@@ -28,6 +28,8 @@ func (w *writer) timedLeaf(n *node) {
 		write = func(n *node) { w.clockLeaf(n, k) }
 	} else if n.instants != nil {
 		write = w.instantTest
+	} else if n.timeInput != nil {
+		write = w.timeInputLeaf
 	}
 	sub := w.q.timedScalar(n.col, n.col2)
 	if sub == nil {

@@ -43,11 +43,12 @@ const (
 	opNotContains //
 	opExists      // sub: EXISTS, or IN if it has a link
 	opNotExists   //
+	opInstant     // only in a bound: col compared with an instant
 )
 
 var opNames = [...]string{
 	"and", "or", "const", "param", "not param", "param is null", "param is not null", "true", "false", "=", "<>", "<", "<=", ">", ">=", "is not distinct", "is distinct", "in", "not in",
-	"is null", "is not null", "like", "not like", "contains", "not contains", "set", "not set",
+	"is null", "is not null", "like", "not like", "contains", "not contains", "set", "not set", "instant",
 }
 
 // negated returns the operation that is true where o is false, and unknown where o is unknown.
@@ -128,6 +129,8 @@ type node struct {
 	clock *clockTest
 	// instants is set if arg is an instant, and reads the column's values as such.
 	instants *timeformat.Reader
+	// timeInput is set if arg may be an instant.
+	timeInput *timeInput
 }
 
 // arg is a constant or a parameter, to be compared with a column of the type.
@@ -137,6 +140,7 @@ type arg struct {
 	typ       row.Type
 	substring bool // the parameter becomes a pattern that finds it anywhere
 	words     bool // the parameter becomes a search for its words, and NULL if it has none
+	isDay     bool // an instant at midnight becomes its date
 	parted    bool // of words: joiners separate them
 }
 
@@ -163,6 +167,8 @@ type param struct {
 	used   bool
 	hint   row.Kind // its type, if no column gives one
 	stored bool     // the value comes from a row, which in SQLite may hold any type
+	// takesInstants means that an instant may stand for a stored time, even for an integer.
+	takesInstants bool
 }
 
 type compiler struct {
@@ -424,7 +430,10 @@ func (c *compiler) in(t syntax.Test, not bool) *node {
 		}
 		n.byList = true
 	}
-	if byColumn { // x IN (a, 1) is x = a OR x = 1
+	hasInstant := !t.List && t.Left.Kind == syntax.IsColumn && slices.ContainsFunc(t.Args, func(o syntax.Operand) bool {
+		return o.Kind == syntax.IsParam && isDynamic(c.typ(t.Left.Term)) && timeformat.IsDeclared(*c.q.terms[t.Left.Term].Column)
+	})
+	if byColumn || hasInstant { // x IN (a, 1) is x = a OR x = 1
 		o := opEq
 		n = &node{op: opOr}
 		if not {
@@ -451,7 +460,7 @@ func (c *compiler) in(t syntax.Test, not bool) *node {
 	if err := typ.Equatable(); err != nil {
 		return c.rerun(n, "column %s: %v", t.Left.Text, err)
 	}
-	return n
+	return c.withInstants(n)
 }
 
 // contains compiles value = ANY (column).
@@ -531,6 +540,11 @@ func (c *compiler) bareArg(o syntax.Operand, t row.Type) arg {
 
 // compare compiles a comparison or IS [NOT] DISTINCT FROM.
 func (c *compiler) compare(left syntax.Operand, o op, right syntax.Operand) *node {
+	return c.withInstants(c.compareAsStored(left, o, right))
+}
+
+// compareAsStored is [compiler.compare] for callers that need a single leaf.
+func (c *compiler) compareAsStored(left syntax.Operand, o op, right syntax.Operand) *node {
 	if left.Kind != syntax.IsColumn {
 		if right.Kind != syntax.IsColumn {
 			return c.valueTest(left, o, right)

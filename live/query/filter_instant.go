@@ -1,7 +1,6 @@
 package query
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -16,16 +15,6 @@ import (
 // in a database that does not compare them as such.
 func (c filterColumn) holdsUntypedTimes() bool {
 	return isDynamic(c.Type) && timeformat.Of(c.Column) != timeformat.Auto
-}
-
-// isInstant reports whether a JSON value is a time with a zone, as in RFC 3339.
-func isInstant(raw json.RawMessage) bool {
-	var text string
-	if json.Unmarshal(raw, &text) != nil {
-		return false
-	}
-	_, err := time.Parse(time.RFC3339, text)
-	return err == nil
 }
 
 // compareInstants makes a leaf read its column as instants, which only the database does.

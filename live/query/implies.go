@@ -54,7 +54,7 @@ func (b *bound) leafImplies(other *bound) bool {
 		return allows(b.value)
 	case b.op == opIn:
 		return every(b.list, allows)
-	case b.op != other.op:
+	case b.op != other.op, b.op == opInstant:
 		return false
 	case b.comparesWithValue(opGt, opGe) && !other.value.IsNull():
 		return row.Compare(b.value, other.value, b.collate) >= 0

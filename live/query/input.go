@@ -309,7 +309,13 @@ func (p *param) check(v row.Value) (row.Value, error) {
 	if p.stored {
 		return v, nil
 	}
-	return v, declared(p.typ, v)
+	err := declared(p.typ, v)
+	if err != nil && p.takesInstants {
+		if _, isInstant := zonedInstant(v); isInstant {
+			return v, nil
+		}
+	}
+	return v, err
 }
 
 // declared returns an error if SQLite would store a value in a column that does not promise it.
@@ -490,6 +496,9 @@ func (in values) value(a arg, raw json.RawMessage) (row.Value, error) {
 	}
 	if a.substring && !v.IsNull() {
 		v = row.TextValue(substringPattern(v.Text()))
+	}
+	if a.isDay {
+		v = asDay(v)
 	}
 	if a.words {
 		v = searchQuery(a, v.Text())

@@ -168,6 +168,10 @@ func (in values) bind(n *node) (b *bound, err error) {
 			return nil, err
 		}
 	}
+	if at, isInstant := n.timeInput.instantOf(b.value); isInstant {
+		b.op, b.clock = opInstant, &clockTest{clock: n.timeInput.clock, op: n.op, fixed: &at}
+		return b, nil
+	}
 	null := b.value.IsNull() && n.col2 < 0
 	if n.arg.words && null {
 		b.op, b.known = opConst, truth(n.op == opTrue)

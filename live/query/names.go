@@ -92,7 +92,7 @@ func unsupportedFunction(o syntax.Operand) string {
 	case "to_tsquery":
 		return "to_tsquery fails on what users type: use search(column, $text) or websearch_to_tsquery"
 	case "now", "datetime", "unixepoch":
-		return fmt.Sprintf("function %q is not supported: write $now, and outside of access rules declare every", o.Call.Name)
+		return fmt.Sprintf("function %q is not supported: write $now", o.Call.Name)
 	}
 	return fmt.Sprintf("function %q is not supported: use a declared rule, or %s", o.Text, functionNames())
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/tidewire/tidewire/live/internal/plans"
 )
 
-// assumedEvery is the interval of a query that has a relative time literal but declares none.
+// assumedEvery is the interval of a query that reads $now or a relative time, but declares none.
 const assumedEvery = time.Minute
 
 // noteClockLiteral records the first relative time literal of the whole query, includes too.

@@ -79,7 +79,15 @@ func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 		return out, err
 	}
 	for _, s := range p.sets {
-		if c := p.table.Columns[s.column]; s.now == timeformat.Auto && timeformat.OfDefault(c) == "" {
+		c := p.table.Columns[s.column]
+		if s.now != timeformat.Auto || timeformat.OfDefault(c) != "" {
+			continue
+		}
+		stored, err := timeformat.Stored(ctx, sqldialect.Latest{DB: w.db}, p.table, s.column)
+		if err != nil {
+			return out, err
+		}
+		if stored == "" {
 			out = append(out, fmt.Sprintf(
 				"the time format of %s.%s is guessed from its type: replace $now with one of %s",
 				p.table.Table, c.Name, strings.Join(timeformat.All[1:], ", ")))

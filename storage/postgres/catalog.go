@@ -97,14 +97,15 @@ type pgType struct {
 	Array bool
 	Elem  uint32
 	// Of a domain.
-	Base    uint32
-	Mod     int32
-	Default string
-	NotNull bool
-	Name    string
-	Schema  string
-	Labels  []string
-	utc     bool // see [Options.TimestampsUTC]
+	Base        uint32
+	Mod         int32
+	Default     string
+	NotNull     bool
+	Name        string
+	Schema      string
+	Labels      []string
+	utc         bool   // see [Options.TimestampsUTC]
+	unknownZone string // see [row.Column.UnknownZone]
 }
 
 // catalog runs a query that sees everything that the stream has begun to deliver. Rows are often
@@ -254,7 +255,7 @@ func (d *Database) parseTypes(rows [][]string) (map[uint32]pgType, error) {
 		if err := json.Unmarshal([]byte(r[0]), &t); err != nil {
 			return nil, fmt.Errorf("postgres: catalog: %w", err)
 		}
-		t.utc = d.opts.TimestampsUTC
+		t.utc, t.unknownZone = d.opts.TimestampsUTC, d.unknownZone
 		types[t.OID] = t
 		if t.Type == "b" && !t.Array && t.Schema != "pg_catalog" {
 			d.addTypeSchema(t.Schema)
@@ -363,6 +364,9 @@ func (x *description) layout() *layout {
 		t.Columns = append(t.Columns, row.Column{
 			Name: c.Name, Type: typ, NotNull: notNull, Default: value, Computed: c.Generated || c.Identity == "a", Unreadable: c.Denied,
 		})
+		if typ.Kind == row.Timestamp || typ.Elem != nil && typ.Elem.Kind == row.Timestamp {
+			t.Columns[i].UnknownZone = x.types[c.Type].unknownZone
+		}
 		l.columns[i] = relationColumn{name: c.Name, oid: c.Type, mod: c.Mod}
 		l.generated[i] = c.Generated
 	}

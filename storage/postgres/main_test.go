@@ -182,7 +182,7 @@ func options(t testing.TB, url string) postgres.Options {
 	if os.Getenv("TIDEWIRE_TEST_LOG") != "" {
 		level = slog.LevelDebug
 	}
-	return postgres.Options{URL: url, Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level}))}
+	return postgres.Options{URL: url, TimestampsLocal: true, Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level}))}
 }
 
 func open(t testing.TB, o postgres.Options) *postgres.Database {

@@ -57,9 +57,10 @@ type Options struct {
 	// bounds their size in memory, and only the tables written are invalidated. Live queries keep
 	// up to as many bytes of the changes that they need instead. Zero means 64 MiB.
 	MaxTransaction int
-	// TimestampsUTC reads and writes columns of type timestamp as instants in UTC, as most
-	// ORMs do. Reads and writes then run in the time zone UTC.
-	TimestampsUTC bool
+	// TimestampsUTC reads and writes columns of type timestamp as instants in UTC, as most ORMs do,
+	// and TimestampsLocal leaves them without a zone. With neither, they are in UTC if the database
+	// is. In another zone, a node then refuses to run with a table that has such a column.
+	TimestampsUTC, TimestampsLocal bool
 	// Inspect makes Table describe tables without publishing them, so that a database can be
 	// checked without changing it. Do not call Run with it.
 	Inspect bool
@@ -90,6 +91,7 @@ type Database struct {
 	version     int // of the server, as 150018
 	running     atomic.Bool
 	pooled      bool        // URL leads through a pooler
+	unknownZone string      // see [row.Column.UnknownZone]
 	primary     atomic.Bool // the server was a primary at Open, so standbys are rejected from then on
 	checked     atomic.Bool // the server passed the checks that precede any change to it
 
@@ -218,6 +220,7 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 		return nil, fmt.Errorf("postgres: open: %w", err)
 	}
 	sqlinfo.AttachedOf(d).Pooled = d.pooled
+	sqlinfo.AttachedOf(d).HasUnknownZone = d.unknownZone != ""
 	sqlinfo.AttachedOf(d).PoolerFindings = d.pooler.findings()
 	return d, nil
 }

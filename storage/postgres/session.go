@@ -96,7 +96,12 @@ func (d *Database) configure(c *pgconn.Config) {
 	}
 }
 
-// identify learns the server's version and role, and whether a pooler is in between.
+// localZoneSQL is the session's time zone if it differs from UTC in some season, and otherwise
+// empty.
+const localZoneSQL = `(SELECT coalesce(min(current_setting('TimeZone')), '')
+	FROM generate_series(now(), now() + interval '1 year', '1 month') AS at WHERE extract(timezone FROM at) <> 0)`
+
+// identify learns the server's version, role and time zone, and whether a pooler is in between.
 func (d *Database) identify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.opts.Timeout)
 	defer cancel()
@@ -106,9 +111,13 @@ func (d *Database) identify(ctx context.Context) error {
 	}
 	defer conn.Release()
 	pg := conn.PgConn()
-	rows, err := script(ctx, pg, `SELECT current_setting('server_version_num'), pg_is_in_recovery(), pg_backend_pid()`)
+	rows, err := script(ctx, pg, `SELECT current_setting('server_version_num'), pg_is_in_recovery(), pg_backend_pid(), `+localZoneSQL)
 	if err != nil {
 		return err
+	}
+	if !d.opts.TimestampsUTC && !d.opts.TimestampsLocal {
+		d.unknownZone = rows[0][3]
+		d.opts.TimestampsUTC = d.unknownZone == ""
 	}
 	d.primary.Store(rows[0][1] == "f")
 	d.pooled = rows[0][2] != fmt.Sprint(pg.PID())

@@ -297,7 +297,7 @@ func onPostgres(t *testing.T, url string, defs ...query.Definition) *server {
 
 func onPostgresWith(t *testing.T, o tidewire.Options, url string, defs ...query.Definition) *server {
 	t.Helper()
-	db := app.OpenPostgres(t, postgres.Options{URL: url})
+	db := app.OpenPostgres(t, postgres.Options{URL: url, TimestampsLocal: true})
 	var declare []func(*tidewire.Node) error
 	for _, def := range defs {
 		declare = append(declare, func(n *tidewire.Node) error {

@@ -59,3 +59,16 @@ func runBriefly(t *testing.T, node *tidewire.Node) error {
 	defer cancel()
 	return node.Run(ctx)
 }
+
+func TestProgramDoesNotGuessTheZoneOfATimestamp(t *testing.T) {
+	t.Parallel()
+	db := app.NewDatabase(t, app.Postgres)
+	db.Exec(`CREATE TABLE links (id integer PRIMARY KEY, ends timestamp);
+		ALTER DATABASE "` + db.Column("SELECT current_database()")[0] + `" SET timezone = 'Europe/London'`)
+	node := app.NewNode(t, tidewire.Options{Database: db.Open(app.OpenOptions{})}, func(n *tidewire.Node) error {
+		return n.Entity(tidewire.Entity{Name: "link", From: "links", Visible: "ends > $now"})
+	})
+	if err := runBriefly(t, node); !strings.Contains(fmt.Sprint(err), "TimestampsUTC") {
+		t.Errorf("Run = %v, want a refusal", err)
+	}
+}

@@ -40,7 +40,7 @@ func tableOf(db *app.Database) table {
 		}
 		return strings.Join(db.Column(sql), " ")
 	}
-	return table{Database: db.Open(app.OpenOptions{}), exec: db.Exec, begin: db.Begin, text: text}
+	return table{Database: db.Open(app.OpenOptions{LocalTimes: true}), exec: db.Exec, begin: db.Begin, text: text}
 }
 
 // onDatabases runs a test on SQLite and on PostgreSQL.

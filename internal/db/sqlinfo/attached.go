@@ -23,6 +23,8 @@ type Attached struct {
 	IsBadValue, IsBadParameter func(error) bool
 	// Pooled means that a second connection may be served only after the first has been returned.
 	Pooled bool
+	// HasUnknownZone means that timestamp columns get [row.Column.UnknownZone].
+	HasUnknownZone bool
 	// PoolerFindings are about the settings that the sessions had at the start.
 	PoolerFindings []finding.Finding
 	// Omissions is set by the row guards of a node.

@@ -188,7 +188,7 @@ func (l *layout) setTouch(ctx context.Context, tx write.Tx, edits []edit) (touch
 	dialect := sqldialect.Of(l.Entity.Engine)
 	s := l.statement("UPDATE ", sqltext.QuoteTable(l.Entity.Name), " SET ", sqltext.Quote(l.touch), " = ")
 	if dialect.DynamicTypes {
-		now, err := storedTime(l.Entity.Columns[l.Entity.Column(l.touch)], time.Now())
+		now, err := l.storedTime(ctx, tx, time.Now())
 		if err != nil {
 			return 0, err
 		}
@@ -228,9 +228,14 @@ func (l *layout) whereEdited(s *statement, edits []edit) {
 	}
 }
 
-// storedTime returns a time as $now would store it in a column of SQLite.
-func storedTime(c row.Column, at time.Time) (row.Value, error) {
-	raw, err := timeformat.JSON(timeformat.Of(c), at)
+// storedTime returns a time as $now would store it in the touch column on SQLite.
+func (l *layout) storedTime(ctx context.Context, tx write.Tx, at time.Time) (row.Value, error) {
+	column := l.Entity.Column(l.touch)
+	stored, err := timeformat.Stored(ctx, tx, l.Entity, column)
+	if err != nil {
+		return row.Value{}, err
+	}
+	raw, err := timeformat.JSON(cmp.Or(stored, timeformat.Of(l.Entity.Columns[column])), at)
 	if err != nil {
 		return row.Value{}, err
 	}

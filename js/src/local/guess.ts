@@ -1,6 +1,7 @@
 /** Best guesses where only the database can decide whether a row matches, or where it sorts. */
 import {
   compareRows,
+  isZoned,
   match,
   type Order,
   type OrderKey,
@@ -32,7 +33,8 @@ function millisOf(time: unknown): number {
 function relax(node: PredicateNode, where: Predicate, params: Columns, row: Columns): PredicateNode {
   if (node.search) return { op: 'const', value: searchFor(node.search, params)(row) }
   const [text, part] = [row[node.column ?? ''], params[node.param ?? '']]
-  if (node.param?.startsWith(INSTANT_PARAM) && text !== undefined) {
+  const isTime = where.engine === 'sqlite' && /^[<=>]+$/.test(node.op) && isZoned(part)
+  if ((isTime || node.param?.startsWith(INSTANT_PARAM)) && text !== undefined) {
     const difference = millisOf(text) - millisOf(part)
     // Each operator has the signs of the outcomes for which it holds, as in <= and <>.
     const sign = ['<', '=', '>'][Math.sign(difference) + 1]

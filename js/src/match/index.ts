@@ -101,6 +101,10 @@ export class UndecidedError extends Error {
   }
 }
 
+/** Whether a value is a time with a zone, as in RFC 3339. */
+export const isZoned = (value: unknown): boolean =>
+  typeof value === 'string' && /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(value)
+
 type Members = Readonly<Record<string, unknown>>
 
 /** Whether a row meets a condition under the given parameters. */
@@ -131,6 +135,8 @@ export function match(predicate: Predicate, params: Members, row: Members): Trut
     /** Whether the order of the cell and an argument is so. */
     function compared(is: (order: number) => boolean, json = argument, origin = originOf(node)): Truth {
       if (cell === null || json === null) return null
+      // Only the server knows which columns of SQLite hold times, and so compare as instants.
+      if (sqlite && other === undefined && origin === 'param' && cell !== json && isZoned(json)) return
       const type = typeOf(column)
       const [x, y] = [read(column), other === undefined ? valueOf(engine, type, json, origin) : read(other)]
       return x && y && is(compare(x, y, type?.collation))

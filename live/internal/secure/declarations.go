@@ -26,6 +26,11 @@ func (w *Watcher) Survey(ctx context.Context) (*survey.Database, error) {
 	if err != nil || !found {
 		return nil, err
 	}
+	return w.Tables(ctx)
+}
+
+// Tables reads the catalog of PostgreSQL, whether or not it has policies.
+func (w *Watcher) Tables(ctx context.Context) (*survey.Database, error) {
 	config := w.Config().WithDefaults()
 	return w.catalog.Survey(ctx, config.Role, config.AnonymousRole)
 }

@@ -80,9 +80,6 @@ func (tr *trial) configuration(db *app.Database, queries []query.Definition) []b
 	var entities, declared []object
 	for _, table := range slices.Concat(entityTables, junctionTables) {
 		e := tr.entity(table)
-		if e.Visible == "" && !e.RowSecurity {
-			e.Visible = "TRUE"
-		}
 		entities = append(entities, setKeys(object{
 			"name": e.Name, "from": e.From, "visible": e.Visible, "row_security": e.RowSecurity, "evaluate_policies": e.EvaluatePolicies,
 		}))

@@ -66,8 +66,6 @@ var list = []check{
 	{run: (*examination).exposedDocuments, needs: database, refuses: true},
 	{run: (*examination).documents, needs: database},
 	{run: (*examination).documentRows, needs: database | probe},
-	{run: (*examination).times, needs: database},
-	{run: (*examination).writtenTimes, needs: database},
 	{run: (*examination).mixedTimes, needs: database | probe},
 	{run: (*examination).ruleTimes, needs: database},
 	{run: (*examination).blockedMutations, needs: database | node},

@@ -90,8 +90,6 @@ func LogTo(log *slog.Logger) func(finding.Finding) {
 			f.Log(log.With("mutation", f.Subject), "mutation writes without a rule")
 		case accesslint.CodeSecondEntity:
 			f.Log(log, "mutation may return private data")
-		case server.CodeTimeMismatch:
-			f.Log(log, "mutation may be declared incorrectly")
 		case ruletimes.Code:
 			f.Log(log, "access rule compares times in different formats")
 		default:

@@ -24,8 +24,6 @@ func (x *examination) queries(ctx context.Context) {
 	unique := sync.OnceValue(func() uniqueKeys { return readUniqueKeys(ctx, x.db) })
 	for _, q := range x.declared.Plans {
 		x.attempt(fmt.Sprintf("query %q", q.Definition.Name), func() {
-			x.timeInputs(q)
-			x.assumedInterval(x.cfg, q)
 			x.plan(ctx, advisor, q, unique)
 		})
 	}

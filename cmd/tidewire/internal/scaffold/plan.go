@@ -235,6 +235,19 @@ func (p *Plan) UTC() bool {
 	return p.db != nil && !sqldialect.Of(p.db.Engine).DynamicTypes && slices.Contains([]string{"Prisma", "Drizzle", "Rails"}, p.Framework)
 }
 
+// UnknownZone returns the database's time zone, if a timestamp column may hold either its times or
+// those of UTC.
+func (p *Plan) UnknownZone() string {
+	for _, t := range p.db.Tables {
+		for i := 0; t.Def != nil && i < len(t.Def.Columns); i++ {
+			if zone := t.Def.Columns[i].UnknownZone; zone != "" {
+				return zone
+			}
+		}
+	}
+	return ""
+}
+
 // followsPolicies reports whether anything that is written depends on row-level security.
 func (p *Plan) followsPolicies() bool {
 	return len(p.Views) > 0 || slices.ContainsFunc(p.Entities, (*Entity).hasPolicies)

@@ -137,6 +137,8 @@ func (p *Plan) writePostgres(w *writer) {
 	}
 	if p.UTC() {
 		w.line("  timestamps: utc # as %s stores them", p.Framework)
+	} else if zone := p.UnknownZone(); zone != "" {
+		w.line("  timestamps: local # timestamp columns hold the time in %s; write utc if your application stores UTC", zone)
 	}
 	w.line("  connections: %d # for the reads and writes of each node", connbudget.Default)
 }

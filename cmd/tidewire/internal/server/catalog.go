@@ -26,7 +26,10 @@ func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.C
 	c.Schema = dburl.Schema(string(cfg.Database))
 	c.Table = func(name row.Name) (*row.Table, error) {
 		table, err := described.Table(ctx, name)
-		return table, MarkOutage(db, err)
+		if err != nil {
+			return nil, MarkOutage(db, err)
+		}
+		return table, table.RequireZone()
 	}
 	for _, e := range cfg.Entities {
 		c.Entities[e.Name] = query.Visibility{

@@ -442,6 +442,9 @@ func tableOf(ctx context.Context, db feed.Database, from string) (*row.Table, er
 	}
 	table, err := dbschema.In(ctx, db).Table(ctx, row.ParseName(db.Engine(), from))
 	err = MarkOutage(db, err)
+	if err == nil {
+		err = table.RequireZone()
+	}
 	if err != nil && !errors.Is(err, ErrUnreachable) {
 		return nil, fmt.Errorf("from: %w", err)
 	}

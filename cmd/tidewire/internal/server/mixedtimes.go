@@ -51,7 +51,8 @@ func (d Declared) MixedTimes(ctx context.Context, db feed.Database) (found []fin
 func writesNow(m config.Mutation, c row.Column) bool {
 	inserted, _ := m.Insert[c.Name].(string)
 	updated, _ := m.Update[c.Name].(string)
-	return slices.Contains(timeformat.All, inserted) || slices.Contains(timeformat.All, updated) || impliedTimeFormat(m, c) != ""
+	return slices.Contains(timeformat.All, inserted) || slices.Contains(timeformat.All, updated) ||
+		m.Insert != nil && timeformat.OfDefault(c) != ""
 }
 
 // sqlWritesNow reports whether a statement has $now and names a table with one of its time columns.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/ruletimes"
-	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/live/feed"
@@ -19,12 +18,7 @@ func RuleTimeWarnings(ctx context.Context, db feed.Database, cfg config.Config) 
 	if db == nil {
 		return nil
 	}
-	comparisons := clockComparisons(ctx, db, cfg)
-	found := ruletimes.Check(ctx, db, comparisons)
-	if !sqldialect.Of(db.Engine()).DynamicTypes && cfg.Postgres.Timestamps == "" {
-		found = append(found, ruletimes.CheckZones(ctx, db, comparisons)...)
-	}
-	return found
+	return ruletimes.Check(ctx, db, clockComparisons(ctx, db, cfg))
 }
 
 // clockComparisons compiles each access rule by itself, and returns the distinct comparisons with
@@ -56,9 +50,7 @@ func clockComparisons(ctx context.Context, db feed.Database, cfg config.Config) 
 			from = catalog.Entities[q.Entity].From
 		}
 		compileRule(from, q.Visible)
-		if q.Every > 0 {
-			compileRule(from, q.Where)
-		}
+		compileRule(from, q.Where)
 	}
 	for _, g := range cfg.RowGuards() {
 		compileRule(catalog.Entities[g.Row.Entity].From, g.Row.Write)

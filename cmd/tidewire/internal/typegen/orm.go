@@ -240,28 +240,3 @@ func (t *typeModel) mutationNames(m server.DeclaredMutation, w write.Description
 	subject := fmt.Sprintf("mutation %q", m.Name)
 	return fmt.Sprintf("names: { input: %s, result: %s }", t.table(subject, input), t.table(subject, result))
 }
-
-// textTimeHint says how a timestamp column that stays a string would become a Date. It is empty if
-// there is none, or if the configuration has decided.
-func (t *typeModel) textTimeHint() string {
-	if !t.ORM || t.cfg.Postgres.Timestamps != "" {
-		return ""
-	}
-	for _, outer := range t.Queries {
-		all := []*query.Query{outer}
-		for _, n := range outer.AllNested() {
-			if !n.Aggregate() {
-				all = append(all, n.Query)
-			}
-		}
-		for _, q := range all {
-			for _, i := range q.Columns {
-				if c := q.Table.Columns[i]; c.Type.Kind == row.Timestamp {
-					return fmt.Sprintf("query %q: %s is a timestamp without time zone, so it stays a string; for a Date, "+
-						"set postgres.timestamps to utc if such columns hold UTC, as with Prisma and Drizzle", outer.Definition.Name, c.Name)
-				}
-			}
-		}
-	}
-	return ""
-}

@@ -94,7 +94,7 @@ export const addNotes = /* @__PURE__ */ defineMutation<{ taskId: number | string
 
 export const dropNote = /* @__PURE__ */ defineMutation<{ noteId: number | string }, null, Entities>('dropNote', { write: { of: 'task_note', key: ['note_id'], delete: true }, fingerprint: 'aee77f89175e', names: { input: { note_id: ['noteId'] }, result: {} } })
 
-export const postpone = /* @__PURE__ */ defineMutation<tw.DeclaredInput<MutationTypes, 'postpone', { dueAt: string | Date; listId: number | string }>, tw.DeclaredResult<MutationTypes, 'postpone', Array<{ readonly id: number; readonly dueAt?: Date | null }>>, Entities>('postpone', { fingerprint: 'acad5148291d', names: { input: { due_at: ['dueAt', 'date'], list_id: ['listId'] }, result: { due_at: ['dueAt', 'date'] } } })
+export const postpone = /* @__PURE__ */ defineMutation<tw.DeclaredInput<MutationTypes, 'postpone', { dueAt: string | Date; listId: number | string }>, tw.DeclaredResult<MutationTypes, 'postpone', Array<{ readonly id: number; readonly dueAt: Date | null }>>, Entities>('postpone', { fingerprint: 'acad5148291d', names: { input: { due_at: ['dueAt', 'date'], list_id: ['listId'] }, result: { due_at: ['dueAt', 'date'] } } })
 
 export const send_mail = /* @__PURE__ */ defineMutation<tw.DeclaredInput<MutationTypes, 'send_mail', { mail_to: string; [other: string]: unknown }>, tw.DeclaredResult<MutationTypes, 'send_mail'>, Entities>('send_mail', { input: [{"name":"mail_to","type":"text"}] })
 
@@ -109,4 +109,4 @@ export interface Calls {
 /** The events of the webhook `committed`, for `handler<Context, Calls, Committed>`. */
 export type Committed =
   | tw.CommittedRecords<'addTask', tw.MutationDefinition<{ due_at?: string | null; extra_data?: tw.JsonInput | null; list_id: number; short_code?: string | null; title: string; id?: string }, unknown>, tw.CommittedRecord<'task', number, { readonly id: number; readonly list_id: number; readonly title: string; readonly line_2: string | null; readonly short_code: string | null; readonly owner_id: number | null; readonly due_at: string | null; readonly created_at: string; readonly start_day: string | null; readonly extra_data: unknown; readonly seen_times: readonly string[] }>>
-  | tw.CommittedResult<'postpone', tw.MutationDefinition<{ due_at: string | Date; list_id: number | string }, ReadonlyArray<{ readonly id: number; readonly due_at?: string | null }>>>
+  | tw.CommittedResult<'postpone', tw.MutationDefinition<{ due_at: string | Date; list_id: number | string }, ReadonlyArray<{ readonly id: number; readonly due_at: string | null }>>>

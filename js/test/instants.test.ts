@@ -1,0 +1,20 @@
+import { expect, it } from 'vitest'
+import { guessMatch } from '../src/local/guess.js'
+import { match, type Predicate } from '../src/match/index.js'
+
+const where: Predicate = {
+  engine: 'sqlite',
+  columns: { created: { type: 'dynamic', affinity: 'numeric' } },
+  where: { op: '>=', column: 'created', param: 'from' },
+}
+
+it.each([
+  ['2021-03-14 05:00:00', true],
+  ['2021-03-14 04:59:59', false],
+  [Date.parse('2021-03-14T05:00:00Z'), true],
+  [Date.parse('2021-03-14T04:59:59Z'), false],
+])('an optimistic row with the time %s of SQLite is placed by its instant', (created, matches) => {
+  const params = { from: '2021-03-14T00:00:00-05:00' }
+  expect(match(where, params, { created })).toBeUndefined()
+  expect(guessMatch({ where, params }, { created })).toBe(matches)
+})

@@ -1,0 +1,156 @@
+package query
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// This file compares a time column of SQLite with an input that may be an instant. In
+//
+//	created >= $from
+//
+// the input "2027-01-05T00:00:00+02:00" is compared with the instant of each stored value, which
+// may be 2027-01-04 23:00:00 or Unix milliseconds. Any other input, such as a value in the stored
+// form, is compared as SQLite does. So the choice is made when the query is bound.
+//
+// Results are found by the values of their equalities, and one instant has many spellings. An
+// equality therefore becomes two bounds, or is left to the database.
+
+// timeInput belongs to a leaf whose argument may be an instant.
+type timeInput struct {
+	clock
+	// isZoneless means that the input is declared as a timestamp, which stands for UTC.
+	isZoneless bool
+}
+
+// withInstants returns a comparison or an IN that also takes instants, if its column holds times.
+func (c *compiler) withInstants(n *node) *node {
+	if !n.leaf() || n.col < 0 || !c.mayBeInstant(n.col, n.arg) {
+		return n
+	}
+	column := *c.q.terms[n.col].Column
+	switch {
+	case n.op >= opLt && n.op <= opGe:
+		return c.takeInstants(n)
+	case timeformat.Of(column) == timeformat.Date:
+		n.arg.isDay = true
+		return n
+	case !timeformat.IsDeclared(column) && !c.isDeclaredTime(n.arg): // Most integers are no times.
+		return n
+	case n.op == opEq, n.op == opNe:
+		c.takeInstants(n)
+		from, to := *n, *n
+		from.op, to.op = opGe, opLe
+		if n.op == opEq {
+			return &node{op: opAnd, kids: []*node{&from, &to}}
+		}
+		from.op, to.op = opLt, opGt
+		return &node{op: opOr, kids: []*node{&from, &to}}
+	}
+	return c.rerun(c.takeInstants(n), "column %s: the database reads its values as instants", column.Name)
+}
+
+// mayBeInstant reports whether a column holds times without a type, and is compared with an input
+// or a claim. A filter knows its values, and has [compiler.compareInstants].
+func (c *compiler) mayBeInstant(col int, a arg) bool {
+	column := *c.q.terms[col].Column
+	isGiven := isClientInput(a.param) && !strings.Contains(a.param, ".") || strings.HasPrefix(a.param, actorPrefix)
+	if !isDynamic(column.Type) || a.param == "" || !isGiven {
+		return false
+	}
+	return timeformat.Of(column) != timeformat.Auto || c.isDeclaredTime(a)
+}
+
+func (c *compiler) isDeclaredTime(a arg) bool {
+	return slices.Contains([]string{"timestamp", "timestamptz"}, c.q.Definition.Input[a.param].Type)
+}
+
+func (c *compiler) takeInstants(n *node) *node {
+	reader := timeformat.ReaderOf(*c.q.terms[n.col].Column)
+	reader.Precision = time.Millisecond
+	n.timeInput = &timeInput{
+		clock:      clock{reader: reader, denies: c.denies},
+		isZoneless: c.q.Definition.Input[n.arg.param].Type == "timestamp",
+	}
+	if i := slices.IndexFunc(c.q.params, func(p param) bool { return p.name == n.arg.param }); i >= 0 {
+		c.q.params[i].takesInstants = true
+	}
+	return n
+}
+
+// instantOf returns the instant that an input stands for. t may be nil.
+func (t *timeInput) instantOf(v row.Value) (_ time.Time, isInstant bool) {
+	switch {
+	case t == nil:
+		return time.Time{}, false
+	case t.isZoneless && v.Kind() == row.Text:
+		return timeformat.ParseInstant(v.Text() + "Z")
+	}
+	return zonedInstant(v)
+}
+
+func zonedInstant(v row.Value) (_ time.Time, isInstant bool) {
+	if v.Kind() != row.Text {
+		return time.Time{}, false
+	}
+	return timeformat.ParseInstant(v.Text())
+}
+
+// asDay returns the date of an instant that is midnight in UTC. No date equals any other instant,
+// so all other values stay as they are.
+func asDay(v row.Value) row.Value {
+	at, isInstant := zonedInstant(v)
+	if !isInstant || !at.Equal(at.Truncate(24*time.Hour)) {
+		return v
+	}
+	return row.TextValue(at.UTC().Format(time.DateOnly))
+}
+
+// timeInputLeaf writes a leaf of [compiler.takeInstants].
+func (w *writer) timeInputLeaf(n *node) {
+	if !n.byList {
+		given, _ := w.in.resolve(n.arg) // Bind has resolved it before.
+		w.timeTest(n, given)
+		return
+	}
+	values, _, _ := w.in.list(n.arg)
+	if len(values) == 0 {
+		w.leaf(n)
+		return
+	}
+	one, separator := *n, " OR "
+	one.op, one.byList = opEq, false
+	if n.op == opNotIn {
+		one.op, separator = opNe, " AND "
+	}
+	var tests []string
+	for _, v := range values {
+		one.arg = arg{value: v, typ: n.arg.typ}
+		tests = append(tests, w.captured(func() { w.timeTest(&one, v) }))
+	}
+	w.text("(", strings.Join(tests, separator), ")")
+}
+
+// timeTest writes the comparison with one value.
+func (w *writer) timeTest(n *node, given row.Value) {
+	at, isInstant := n.timeInput.instantOf(given)
+	if !isInstant {
+		w.leaf(n)
+		return
+	}
+	writeTime := w.writeTime
+	w.writeTime = nil // The instant is not the present, so it does not follow the statement's clock.
+	w.instantLeaf(n, n.timeInput.clock, w.captured(func() { w.column(n.col) }), at, at)
+	w.writeTime = writeTime
+}
+
+// isInstant reports whether a JSON value is a time with a zone, as in RFC 3339.
+func isInstant(raw json.RawMessage) bool {
+	_, is := timeformat.InstantOfJSON(raw)
+	return is
+}
