@@ -75,8 +75,10 @@ func TestSQLiteComparesAndStoresInstants(t *testing.T) {
 			}
 
 			for _, write := range [][2]string{
-				{"add", `{"id":5,"at":"2021-07-01T12:00:00+02:00"}`}, {"stamp", `{"id":6}`},
-				{"save", `{"at":` + second + `}`}, {"purge", `{"at":` + second + `}`},
+				{"add", `{"id":5,"at":"2021-07-01T12:00:00+02:00"}`},
+				{"stamp", `{"id":6}`},
+				{"save", `{"at":` + second + `}`},
+				{"purge", `{"at":` + second + `}`},
 			} {
 				wantInText(t, b.write(1, write[0], write[1]), "200 ")
 			}
