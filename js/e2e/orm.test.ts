@@ -335,7 +335,8 @@ it('opens the stored list and sends the queued writes of a build without the opt
     const shortCode = `${input.shortCode?.slice(0, 3)}${input.dueAt?.getUTCMonth()}`
     return name === 'addTask' ? gen.addTask({ ...input, shortCode }) : undefined
   }
-  const after = open(page, { upgrade })
+  // A closed client still retries its writes, unlike a closed page, so this one gets a copy.
+  const after = open(page, { upgrade, storage: new Map(texts) })
   const query = after.query(gen.tasks({ listId: 1 }))
   onTestFinished(query.subscribe(() => {}))
   await eventually(() => query.getSnapshot().rows[0]).toMatchObject({ line2: 'queued', dueAt: DUE, extraData: EXTRA })
