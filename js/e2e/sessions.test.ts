@@ -128,6 +128,42 @@ it("a page's write is not applied as the user who logged in elsewhere", async ()
   expect(sql("SELECT count(*) FROM notes WHERE org = 'switch'")).toBe('0')
 })
 
+it.each([
+  [12, 13, false, '', ['IDENTITY_CHANGED']],
+  [14, 15, true, '', []],
+  [16, 16, true, '16', []],
+])(
+  'user %d returns after an offline write of user %d, with the option user: %s',
+  async (owner, writer, declares, authors, codes) => {
+    const org = `shared-${owner}`
+    const context = await browser.newContext()
+    async function visit(user: number, isDown: boolean) {
+      await login(`${user}/${org}`, context)
+      const tab = await context.newPage()
+      if (isDown) {
+        await tab.route('**/v1/**', (route) => route.abort())
+        await tab.routeWebSocket('**/v1/**', (socket) => socket.close())
+      }
+      await tab.goto(`${nginx.url}/app/`)
+      const client = await tab.evaluateHandle(
+        (user) => tw.createClient({ url: '/v1/socket', cookies: true, local: tw.local({ user }) }),
+        declares ? `${user}` : undefined,
+      )
+      await client.evaluate((client) => client.connect())
+      if (isDown) await client.evaluate((client) => void client.mutate(tw.defineMutation('add')({})))
+      else await client.evaluate((client) => client.read('notes'))
+      const outbox = () => client.evaluate((client) => tw.local.outbox(client).getSnapshot())
+      await expect.poll(outbox).toMatchObject({ durable: true, pending: isDown ? [{}] : [] })
+      return { tab, outbox }
+    }
+    await (await visit(owner, false)).tab.goto('about:blank')
+    await (await visit(writer, true)).tab.goto('about:blank')
+    const { outbox } = await visit(owner, false)
+    await expect.poll(async () => (await outbox()).failed.map(({ error }) => error.code)).toEqual(codes)
+    await expect.poll(() => sql(`SELECT author FROM notes WHERE org = '${org}'`)).toBe(authors)
+  },
+)
+
 it("tabs share a connection only while the cookie is the same user's", async () => {
   const context = await login('5/a')
   const [first, second] = [await (await open(context, 'share')).state(), await (await open(context, 'share')).state()]

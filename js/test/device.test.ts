@@ -64,7 +64,7 @@ describe('a stored result', () => {
     await visit(device, first)
     await first.close()
     device.update(0, { version: 1 })
-    const crashed = device.open()
+    const crashed = device.open({ user: 'ann' })
     crashed.watch(issues()).stop()
     await device.run(2000)
     await crashed.close()

@@ -1114,7 +1114,7 @@ describe('what a page writes', () => {
   })
 
   // Shows L19 and L29.
-  it('lists that the last user has left are those of the next one as soon as the server has named them', async () => {
+  it('lists that the last user has left are not shown to the next one', async () => {
     const { page } = device()
     const table = new Table()
     table.put(1, 'a', 0)
@@ -1132,7 +1132,7 @@ describe('what a page writes', () => {
     ann.end()
     await settle()
 
-    const same = page('ann')
+    const same = page('ann', { user: 'ann' })
     const hers = follow(same)
     await settle()
     table.answer(await same.world.connect({ actor: 'ann' }), shape)
@@ -1144,7 +1144,7 @@ describe('what a page writes', () => {
     const his = follow(bob)
     await settle()
     table.answer(await bob.world.connect({ actor: 'bob' }), shape)
-    expect([his, table.asked[2]]).toEqual([['loading 0', 'stale 1', 'loading 0', 'live 1'], undefined])
+    expect([his, table.asked[2]]).toEqual([['loading 0', 'live 1'], undefined])
   })
 
   // Shows L29.
@@ -1163,7 +1163,7 @@ describe('what a page writes', () => {
     }
     const visit = async (options?: LocalOptions) => {
       vi.stubGlobal('document', new EventTarget())
-      const next = page('ann', options)
+      const next = page('ann', { user: 'ann', ...options })
       const seen = [...follow(next)]
       const socket = await next.world.connect({ actor: 'ann' })
       table.answer(socket, { of: 'card', key: ['id'], columns: ['id', 'n'] })

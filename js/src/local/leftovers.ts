@@ -1,6 +1,6 @@
 import { TidewireError } from '../error.js'
-import { kept, leftFor, recalled } from './disk.js'
-import { added, answered, isRow, type Result, type Row, type Rows, textOf, waits } from './outbox-rows.js'
+import { type DiskOptions, kept, leftFor, nameOf, openDisk, recalled } from './disk.js'
+import { added, answered, isRow, parsed, type Result, type Row, type Rows, textOf, waits } from './outbox-rows.js'
 
 /** Says that a stored write was discarded or, with `clearedAt`, all writes made until then. */
 export interface Tombstone {
@@ -43,6 +43,15 @@ function withOutcomes(rows: Rows, outcomes: readonly Outcome[], correct: Correct
   const batch = rows.filter((row) => waits(row) && results.has(row.key))
   const ordered = batch.map(({ key }) => results.get(key) as Result)
   return batch.length ? answered(rows, batch, ordered, Date.now(), correct) : rows
+}
+
+/** Whether earlier pages may have left writes to send. It does not open their outbox. */
+export async function hasWaitingWrites(options: DiskOptions): Promise<boolean> {
+  if (leftFor(nameOf(options)).length) return true
+  const disk = openDisk(options)
+  const texts = await disk._run('outbox', (shelf) => shelf._all()).catch(() => [])
+  disk._close()
+  return texts.map(([, text]) => parsed(text)).some((row) => row && waits(row))
 }
 
 /** Reads the changes that closing pages left in localStorage for an outbox. */

@@ -25,6 +25,7 @@ import { Dependencies } from './dependencies.js'
 import { FirstResults } from './first-results.js'
 import { type Author, Identity } from './identity.js'
 import { Keeper } from './keeper.js'
+import { hasWaitingWrites } from './leftovers.js'
 import { lookalikesOf } from './lookalikes.js'
 import { OnceWrites } from './once.js'
 import { Overlay } from './overlay.js'
@@ -324,7 +325,13 @@ class LocalClient implements Local {
     return this.#network !== 'up' || globalThis.navigator?.onLine === false
   }
 
+  /** Whether waiting for the user's name is pointless. A token function may work offline. */
+  get #unanswered(): boolean {
+    return this.#offline && this.#identity._awaited !== 'token'
+  }
+
   #watchConnectivity(): void {
+    this.#identity._watch(() => this.#overlay._refresh(() => this.#restore()))
     this.#client.connection.subscribe(({ status, error }) => {
       if (status === 'connected') return
       this.#keeper?._disconnected()
@@ -345,16 +352,29 @@ class LocalClient implements Local {
   /** Shows what the device has stored, before the server responds. */
   #restore(): void {
     const { user, storage, persist } = this.#options
+    const shown = this.#queue._author
+    // A token that comes late may be another user's.
+    if (shown?.assumed && this.#identity._recognizes(shown) === false) this.#close()
     // A server that renders pages has no storage.
     if ((user && (storage ?? globalThis.indexedDB)) || this.#queue._hasUnassigned) this.#assume()
     // A device stores no last author for an anonymous client.
     if (IS_NATIVE && storage && this.#client._options.token === undefined) this.#assume()
     const last = this.#identity._last
     if (!last || this.#queue._outbox || !(persist || this.#offline)) return
-    if (!user || (this.#identity._declared() ?? last.user) === last.user) this.#open(last)
+    const isThere = this.#identity._recognizes(last)
+    if (isThere) this.#open(last)
+    if (isThere !== undefined) return
+    if (this.#unanswered || this.#identity._awaited === 'nobody') this.#open({ ...last, assumed: true })
+    else if (this.#client.connection.getSnapshot().status === 'idle') void this.#dialForWrites(last)
   }
 
-  #assume(offline = this.#offline): void {
+  /** Asks who is there if writes wait on the device, even if nothing else needs a connection. */
+  async #dialForWrites({ user }: Author): Promise<void> {
+    const place = { user, server: String(this.#client._options.url), storage: storageOf(this.#options) }
+    if (await hasWaitingWrites(place)) this.#identity._request()
+  }
+
+  #assume(offline = this.#unanswered): void {
     // In the background, the system may end an application without another notice.
     const cannotWait = offline || (IS_NATIVE && isHidden())
     const author = !this.#queue._assigned && this.#identity._assume(cannotWait)
@@ -382,6 +402,7 @@ class LocalClient implements Local {
       server: String(this.#client._options.url),
       ...(storage && { storage }),
       owns: this.#queue._isOwn,
+      vouches: ({ at }) => this.#identity._vouches(author.user, at),
       canSend: (write) => this.#sender._canSend(write),
       ready: () => this.#sender._ready(() => this.#queue._outbox?.wake()),
       rebases: () => this.#sender._rebases,

@@ -1,4 +1,4 @@
-import type { TidewireError } from '../error.js'
+import { TidewireError } from '../error.js'
 import { freeze } from '../held/freeze.js'
 import { randomId } from '../socket/id.js'
 import { sameIdentity } from '../socket/identity.js'
@@ -62,7 +62,7 @@ const records = ({ needs = [], creates = [] }: Write) => [...needs, ...creates]
  */
 export function added(rows: Rows, write: Row): Rows {
   const last = write.merge && [...rows].reverse().find((row) => waits(row) && sameIdentity(row.identity, write.identity) && (!row.needs || !write.needs || meet(records(row), records(write))))
-  if (last && last.merge === write.merge && !last.sentAt) {
+  if (last && last.merge === write.merge && last.assumed === write.assumed && !last.sentAt) {
     rows = rows.filter((row) => row !== last)
     // What the user saw in the first place is what the server has.
     if (last.before) write = { ...write, before: { ...write.before, ...last.before } }
@@ -137,6 +137,18 @@ const failure = (row: Row, { code, cause, reason, columns, fields, step, item }:
 /** Gives up a write that is being retried. */
 export function abandoned(rows: Rows, key: string, at: number): Rows {
   return rows.map((row) => (row.key === key && waits(row) && row.lastError ? failure(row, stalled(row.lastError.message), at) : row))
+}
+
+/** Takes the mark from the writes of an assumed user, and fails those that may be another's. */
+export function attributed(rows: Rows, vouches: OutboxOptions['vouches'], at: number): Rows {
+  return rows.map((row) => {
+    const isOwn = row.assumed && vouches?.(row)
+    if (isOwn === undefined) return row
+    const { assumed, ...unmarked } = row
+    if (isOwn || row.sentAt || !waits(row)) return unmarked
+    const cause = 'the write was made before the user was known, perhaps by somebody else'
+    return failure(unmarked, new TidewireError('IDENTITY_CHANGED', { cause }), at)
+  })
 }
 
 /** Drops the oldest failed writes beyond the bounds. */

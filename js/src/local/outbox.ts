@@ -11,7 +11,7 @@ import { faultDelay, MAX_DELAY_MS, REQUEST_TIMEOUT_MS } from '../write/retry.js'
 import { handedOver } from './baseline.js'
 import { type Disk, kept as keep, nameOf, openDisk } from './disk.js'
 import { readLeftovers, type Tombstone, unstoredOutcomes } from './leftovers.js'
-import { abandoned, added, answered, batched, cancelled, changed, discarded, evicted, failed, followed, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, stuckInEarlierClient, textOf, waits, withdrawn } from './outbox-rows.js'
+import { abandoned, added, answered, attributed, batched, cancelled, changed, discarded, evicted, failed, followed, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, stuckInEarlierClient, textOf, waits, withdrawn } from './outbox-rows.js'
 import { sameRows } from './record-set.js'
 import { Recovery } from './recovery.js'
 import type { Outbox, OutboxOptions, OutboxState } from './write.js'
@@ -206,7 +206,8 @@ export function createOutbox(options: OutboxOptions): Outbox {
       // Also what has come since: an answer, for one, without which its write is sent again.
       taken = changes
       const now = Date.now()
-      const all = evicted(followed(taken.reduce((rows, change) => change(rows), rows))).filter(({ done }) => !done || Math.abs(now - done.at) < DONE_MS)
+      const current = attributed(taken.reduce((rows, change) => change(rows), rows), options.vouches, now)
+      const all = evicted(followed(current)).filter(({ done }) => !done || Math.abs(now - done.at) < DONE_MS)
       // The write that held up the others was given up, in whichever tab.
       if (head && !all.some((row) => row.key === head && !row.error)) {
         head = undefined

@@ -176,7 +176,8 @@ export class Queue {
             .map(({ key }) => key)
         : []
     const before = similar()
-    const { key } = outbox.add({ ...write, identity: this._author?.identity })
+    const { identity, assumed } = this._author ?? {}
+    const { key } = outbox.add({ ...write, identity, ...(assumed && { assumed }) })
     const after = similar()
     for (const replaced of before.filter((key) => !after.includes(key))) {
       this.#tickets.get(replaced)?._follow(ticket)

@@ -46,7 +46,8 @@ export interface LocalOptions {
   readonly storage?: OutboxStorage | ItemStorage | undefined
   /**
    * The user, as the server will name them, if the application knows that without a network.
-   * Default: writes made offline belong to the last user of this device.
+   * Default: the subject of the token. Without one, the last user of this device is assumed while
+   * the server is silent, and writes that may be somebody else's fail with `IDENTITY_CHANGED`.
    */
   readonly user?: string | (() => string | undefined) | undefined
   /**

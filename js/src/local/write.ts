@@ -42,6 +42,8 @@ export interface Write {
   readonly merges?: number
   /** The fingerprint of the claims that it was made with. It is never sent with others. */
   readonly identity?: string | undefined
+  /** It was made while the last user was only assumed to be there. */
+  readonly assumed?: true
   /** The fingerprint of the definition that made it, or else the build or the page. */
   readonly definition?: string
   /**
@@ -122,6 +124,8 @@ export interface OutboxOptions {
   readonly rebases?: () => number
   /** Whether a write was made with this tab's claims. Others are skipped. Default: all were. */
   readonly owns?: (write: Write) => boolean
+  /** Whether an `assumed` write is the user's. It fails if not. Undefined: not known yet. */
+  readonly vouches?: (write: Write) => boolean | undefined
   /** Whether this tab has the code for a write. If not, other tabs are asked. Default: it has. */
   readonly canSend?: (write: Write) => boolean
   /**

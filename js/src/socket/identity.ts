@@ -28,13 +28,23 @@ export function sameIdentity(a: Fingerprint, b: Fingerprint): boolean {
 // Claims that describe the token or the login rather than the user.
 const VOLATILE = /^(exp|iat|nbf|jti|sid|fva|auth_time|nonce|at_hash|session_id|session_state|uti|aio|rh|amr|acr)$/
 
+/** A JWT's claims, which are not verified. Undefined if the token is not a JWT. */
+export function payloadOf(token: string | undefined): Readonly<Record<string, unknown>> | undefined {
+  try {
+    return JSON.parse(atob((token?.split('.')[1] ?? '').replace(/-/g, '+').replace(/_/g, '/')))
+  } catch {
+    return undefined
+  }
+}
+
 /**
  * A JWT's subject and the claims in a fingerprint (all stable ones for `*` or none), for telling
  * tokens apart without the server. Nothing is verified. Undefined if the token is not a JWT.
  */
 export function claimsOf(token: string | undefined, fingerprint?: Fingerprint): string | undefined {
+  const claims = payloadOf(token)
+  if (!claims) return undefined
   try {
-    const claims = JSON.parse(atob((token?.split('.')[1] ?? '').replace(/-/g, '+').replace(/_/g, '/')))
     const names =
       fingerprint === undefined || parse(fingerprint).has('*')
         ? Object.keys(claims).filter((name) => !VOLATILE.test(name))
