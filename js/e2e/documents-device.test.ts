@@ -49,10 +49,9 @@ beforeAll(async () => {
     import * as yjs from 'tidewire/yjs'
     const [id, version] = location.search.slice(1).split(',').map(Number)
     const client = createClient({ url: '/v1/socket', token: '${sign({ sub: 'ann', exp: FAR_FUTURE })}', backoff: { minMs: 20, maxMs: 200 } })
-    ${guide('function leave')}
     ${guide('function VersionedPage').replace('editorVersion: 2', 'editorVersion: version')}
     ${guide('function recover')}
-    Object.assign(window, { client, version, leave, recover, yjs })
+    Object.assign(window, { client, version, recover, yjs })
     yjs.openDocument('page.' + id, { editorVersion: version }).subscribe(({ doc, provider, awareness, ...state }) => {
       Object.assign(window, { state, doc })
     })
@@ -123,13 +122,10 @@ it('another page sends the edits of a closed document', async () => {
   expect(await tab.evaluate('yjs.saveDocuments({ timeoutMs: 60000 })')).toEqual([])
 })
 
-it("the guide's page asks before it signs out, and unsaved copies can be kept", async () => {
+it('signing out keeps an unsaved copy, which is saved when its user returns', async () => {
   const { device, id, tab, editOffline } = await begin()
   await editOffline()
-  const asked = tab.waitForEvent('dialog').then((dialog) => dialog.dismiss().then(() => dialog.message()))
-  await tab.evaluate('leave()')
-  expect(await asked).toContain('unsaved edits: 1')
-  expect(await tab.evaluate(`client.signOut({ documents: 'keep-unsaved' })`)).toBe(1)
+  expect(await tab.evaluate('client.signOut()')).toBe(1)
   device.goOnline()
   await tab.goto(urlOf(database.page()))
   expect(await tab.evaluate('yjs.signOut({ timeoutMs: 60000 })')).toBe(0)
@@ -137,10 +133,10 @@ it("the guide's page asks before it signs out, and unsaved copies can be kept", 
   await expect.poll(() => storedCopies(tab)).toEqual([])
 })
 
-it('signing out counts an unsaved copy, and deletes it by default', async () => {
+it('signing out counts an unsaved copy, and deletes it if asked to', async () => {
   const { tab, editOffline } = await begin()
   await editOffline()
-  expect(await tab.evaluate('client.signOut()')).toBe(1)
+  expect(await tab.evaluate(`client.signOut({ documents: 'delete' })`)).toBe(1)
   await expect.poll(() => storedCopies(tab)).toEqual([])
   expect(await tab.evaluate('Object.keys(localStorage).join()')).not.toContain('page.')
 })

@@ -69,8 +69,7 @@ function Workspace({ id, name, conversations }: WorkspacesRow) {
 }
 
 async function signOut() {
-  const unsaved = await saveDocuments()
-  if (unsaved.length > 0 && !confirm('Some edits of notes are not saved. Sign out and lose them?')) return
+  await saveDocuments()
   await authClient.signOut()
   client.signOut()
   location.assign('/sign-in')
