@@ -47,7 +47,7 @@ describe.each([
 ])('send %s tidewire/local', (_, withLocal) => {
   /** Makes a write and then `save({ n: 9 })`. Returns the first one's result or error. */
   async function run(write: MutationRef, ms = 100) {
-    const world = new World({ local: withLocal ? local() : undefined })
+    const world = new World({ local: withLocal ? local({ storage: new Map() }) : undefined })
     await world.connect()
     let outcome: unknown = 'pending'
     const note = (value: unknown) => {
@@ -70,7 +70,7 @@ describe.each([
   })
 
   it('a function that awaits client.mutate stalls, and later writes go on', async () => {
-    const world = new World({ local: withLocal ? local() : undefined })
+    const world = new World({ local: withLocal ? local({ storage: new Map() }) : undefined })
     await world.connect()
     const outer = defineMutation('outer', { once: false, send: () => world.client.mutate(save({ n: 1 })).accepted })
     const outcome = world.client.mutate(outer({})).accepted.catch(({ code }) => code)

@@ -53,11 +53,16 @@ it('hermesc compiles the release bundle of every entry for React Native', () => 
   expect(statSync(join(cwd, 'bundle.hbc')).size).toBeGreaterThan(0)
 })
 
-it('keeps one client, and warns once of a missing storage, when Fast Refresh runs a module again', () => {
+it('keeps one client when Fast Refresh runs a module again', () => {
   const app = new Phone(server).launch('hangs')
-  const run = () => app.load('tidewire').sharedClient({ url: app.phone.url, local: app.load('tidewire/local').local() })
+  const { local } = app.load('tidewire/local')
+  const run = () => app.load('tidewire').sharedClient({ url: app.phone.url, local: local({ storage: app.storage }) })
   expect(run()).toBe(run())
-  expect(app.warnings).toEqual([expect.stringContaining('writes will not survive a restart')])
+})
+
+it('refuses an outbox without a storage', () => {
+  const { local } = new Phone(server).launch('hangs').load('tidewire/local')
+  expect(() => local()).toThrow('pass storage: AsyncStorage')
 })
 
 it.each<Partial<ClientOptions>>([{}, { tabs: 'share' }, { transports: ['poll'] }])('reads with %j', async (options) => {

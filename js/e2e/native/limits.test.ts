@@ -51,6 +51,7 @@ function phoneWith(notes: number, letter = 'x') {
       close: () => app.close(),
       // A provisional result is made of the rows of other lists.
       sizes: () => lists.map((list) => list.getSnapshot()).map((one) => (one.provisional ? 0 : one.rows.length)),
+      outbox: app.load('tidewire/local').local.outbox(client).getSnapshot,
       add: (text: string) => client.mutate(defineMutation('addNote')({ text })),
     }
   }
@@ -141,6 +142,33 @@ it.each(['android', 'ios'] as const)('a full storage on %s gives up its results,
   await visit('works', SMALL)
   const saved = () => server.sql(`SELECT text FROM notes WHERE owner = '${user}' AND number IS NULL`)
   await expect.poll(saved).toEqual(['queued'])
+})
+
+it('an unreadable write of an earlier client is reported, and blocks no other', async () => {
+  const { phone, user, visit, store } = phoneWith(3)
+  phone.system = 'ios'
+  await store(SMALL)
+  const earlier = await visit('hangs')
+  for (const text of ['before', 'x'.repeat(2_500_000), 'after']) earlier.add(text)
+  await earlier.close()
+
+  phone.system = 'android'
+  const { outbox } = await visit('works', SMALL)
+  const saved = () => server.sql(`SELECT text FROM notes WHERE owner = '${user}' AND number IS NULL ORDER BY id`)
+  await expect.poll(saved).toEqual(['before', 'after'])
+  outbox().failed[0]?.retry()
+  expect(outbox()).toMatchObject({ durable: true, failed: [{ error: { code: 'MUTATION_STALLED' } }] })
+  outbox().failed[0]?.discard()
+  await expect.poll(() => phone.stored().length).toBeLessThan(MEGABYTE.length)
+})
+
+it('Android rejects a write of over 1 MB at once, and sends the next', async () => {
+  const { user, visit } = phoneWith(3)
+  const { add } = await visit('works', SMALL)
+  const refusal = { code: 'BODY_TOO_LARGE', cause: expect.stringContaining('Android') }
+  await expect(add('語'.repeat(340_000)).accepted).rejects.toMatchObject(refusal)
+  await add('small').accepted
+  expect(server.sql(`SELECT text FROM notes WHERE owner = '${user}' AND number IS NULL`)).toEqual(['small'])
 })
 
 it('results that do not fit take no room from the application', async () => {

@@ -3,8 +3,8 @@ import type { OutboxStorage } from './write.js'
 
 /** Texts by key, within one step. */
 export interface Shelf<Key> {
-  /** All of them, in the order of their keys. */
-  _all(): Promise<[Key, string][]>
+  /** All of them, in the order of their keys. One that cannot be read has no text. */
+  _all(): Promise<[Key, string | undefined][]>
   _get(key: Key): Promise<string | null | undefined>
   /** Without a text the key is deleted. */
   _set(key: Key, text?: string): void
@@ -139,6 +139,22 @@ function keyed(storage: OutboxStorage, name: string): Disk {
   let last: Promise<unknown> = Promise.resolve()
   const keys = async (prefix: string) => [...(await storage.keys())].filter((key) => key.startsWith(prefix))
   const clear = async (prefix: string) => Promise.all((await keys(prefix)).map((key) => storage.delete(key)))
+  const readable = new Set<string>()
+
+  /** Returns nothing for a value that cannot be read, as Android cannot one of over 2 MB. */
+  async function read(key: string): Promise<string | undefined> {
+    const get = async () => (await storage.get(key)) ?? ''
+    try {
+      const text = await get().catch(get)
+      readable.add(key)
+      return text
+    } catch (error) {
+      // The value is not the cause if it was read before.
+      if (readable.has(key)) throw error
+      return undefined
+    }
+  }
+
   return {
     _run(shelf, step) {
       const prefix = `${name} ${shelf} `
@@ -146,11 +162,14 @@ function keyed(storage: OutboxStorage, name: string): Disk {
         const changes: (() => unknown)[] = []
         const result = await step({
           _all: async () => {
-            const all = await Promise.all((await keys(prefix)).map(async (key) => [+key.slice(prefix.length), await storage.get(key)] as [never, string]))
+            const all = await Promise.all((await keys(prefix)).map(async (key) => [+key.slice(prefix.length), await read(key)] as [never, string | undefined]))
             return all.sort(([a], [b]) => a - b)
           },
           _get: async (key) => storage.get(prefix + key),
-          _set: (key, text) => void changes.push(() => (text === undefined ? storage.delete(prefix + key) : storage.set(prefix + key, text))),
+          _set(key, text) {
+            if (shelf === 'outbox') readable.add(prefix + key)
+            changes.push(() => (text === undefined ? storage.delete(prefix + key) : storage.set(prefix + key, text)))
+          },
           _clear: () => void changes.push(() => clear(prefix)),
         })
         for (const change of changes) {

@@ -51,7 +51,7 @@ export async function hasWaitingWrites(options: DiskOptions): Promise<boolean> {
   const disk = openDisk(options)
   const texts = await disk._run('outbox', (shelf) => shelf._all()).catch(() => [])
   disk._close()
-  return texts.map(([, text]) => parsed(text)).some((row) => row && waits(row))
+  return texts.map(([, text = '']) => parsed(text)).some((row) => row && waits(row))
 }
 
 /** Reads the changes that closing pages left in localStorage for an outbox. */

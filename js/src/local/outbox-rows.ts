@@ -1,12 +1,13 @@
 import { TidewireError } from '../error.js'
 import { freeze } from '../held/freeze.js'
+import { isAndroid } from '../platform.js'
 import { randomId } from '../socket/id.js'
 import { sameIdentity } from '../socket/identity.js'
 import { MAX_BATCH, MAX_BATCH_BYTES } from '../write/batch.js'
 import type { Answer } from '../write/request.js'
 import { giveUp, stalled } from '../write/retry.js'
 import { detached, SHARE_ABOVE, type Sharing, shared } from './baseline.js'
-import type { Shelf } from './disk.js'
+import { type Shelf, stringify } from './disk.js'
 import { nameOf, parseName } from '../write/keys.js'
 import { rebaseSources } from './rebase.js'
 import { TEMPORARY } from '../write/temporary.js'
@@ -26,6 +27,13 @@ export type Rows = readonly Row[]
 export const MAX_WRITES = 1000
 export const MAX_TEXT = 5 * 2 ** 20
 
+// Android cannot read a value of over 2 MB. Half of that is left for what a row gains later.
+const ANDROID_MAX_BYTES = 1_000_000
+const UNREADABLE = '(unreadable)'
+
+export const isTooLarge = (text: string, limit = ANDROID_MAX_BYTES) =>
+  isAndroid() && new TextEncoder().encode(text).length > limit
+
 export const waits = (row: Row) => !row.done && !row.error
 export const failed = (row: Row): row is Row & FailedWrite => !!row.error
 
@@ -41,10 +49,9 @@ const texts = new WeakMap<Row, string>()
 export function textOf(row: Row): string {
   let text = texts.get(row)
   if (!text) {
-    try {
-      text = JSON.stringify(row)
-    } catch {
-      // The answer of an application's own function may be anything. It is for this tab then.
+    text = stringify(row)
+    // The answer of an application's own function may be anything. It is for this tab then.
+    if (!text || (row.done && isTooLarge(text, 2 * ANDROID_MAX_BYTES))) {
       text = JSON.stringify({ ...row, done: { at: row.done?.at } })
     }
     texts.set(row, text)
@@ -119,6 +126,7 @@ export function retried(
 ): Rows {
   const again = new Map<Row, Row>()
   for (const row of group(rows, key)) {
+    if (row.name === UNREADABLE) continue
     const { error, follows, tries, since, attempts, lastError, ...same } = { ...row, ...(row.key === key && changes), at }
     const { sentAt, merges, upgraded, sums, ...fresh } = same
     // The server has not seen a follower's input or an edited one, and may accept it as it is.
@@ -262,6 +270,12 @@ export function followed(rows: Rows): Rows {
   })
 }
 
+/** The failed write that stands for a value which storage cannot read. Discarding it deletes that. */
+function unreadable(id: number): string {
+  const error = { code: 'MUTATION_STALLED', message: 'the storage cannot read this write', at: 0 }
+  return JSON.stringify({ key: `${UNREADABLE} ${id}`, name: UNREADABLE, input: {}, at: 0, error })
+}
+
 /** What a tab knows of the rows on disk. */
 export interface Known {
   readonly _rows: Rows
@@ -281,7 +295,10 @@ export async function changed(shelf: Shelf<number>, { _rows: known, _life }: Kno
   const before: Row[] = []
   let last = 0
   let life: string | undefined
-  for (const [id, text] of await shelf._all()) {
+  for (const [id, read] of await shelf._all()) {
+    // The name is short, so it is the storage that has failed.
+    if (!id && read === undefined) throw new Error('the storage cannot be read')
+    const text = read ?? unreadable(id)
     if (id) {
       last = id
       const row = byText.get(text) ?? parsed(text)

@@ -11,7 +11,7 @@ import { faultDelay, MAX_DELAY_MS, REQUEST_TIMEOUT_MS } from '../write/retry.js'
 import { handedOver } from './baseline.js'
 import { type Disk, kept as keep, nameOf, openDisk } from './disk.js'
 import { readLeftovers, type Tombstone, unstoredOutcomes } from './leftovers.js'
-import { abandoned, added, answered, attributed, batched, cancelled, changed, discarded, evicted, failed, followed, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, stuckInEarlierClient, textOf, waits, withdrawn } from './outbox-rows.js'
+import { abandoned, added, answered, attributed, batched, cancelled, changed, discarded, evicted, failed, followed, isTooLarge, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, stuckInEarlierClient, textOf, waits, withdrawn } from './outbox-rows.js'
 import { sameRows } from './record-set.js'
 import { Recovery } from './recovery.js'
 import type { Outbox, OutboxOptions, OutboxState } from './write.js'
@@ -392,6 +392,9 @@ export function createOutbox(options: OutboxOptions): Outbox {
     },
     add(write) {
       const row = parsed(encodeJSON({ ...write, key: newKey(), at: Date.now() })) as Row
+      if (isTooLarge(textOf(row))) {
+        throw new TidewireError('BODY_TOO_LARGE', { cause: 'on Android, a stored write has at most 1 MB' })
+      }
       if (row.merge) fold()
       const counted = fresh.length ? [row] : added(rows, row).filter(waits)
       const { _count = 0, _size = 0 } = fresh.length ? load : {}

@@ -10,13 +10,10 @@ const has = (storage: object, methods: readonly string[]) =>
 
 const isOutboxStorage = (storage: object): storage is OutboxStorage => has(storage, METHODS)
 
-let hasWarned = false
-
-/** Throws if the option `storage` lacks methods, and warns once if a device has no storage. */
+/** Throws if the option `storage` lacks methods, or is missing in React Native. */
 export function checkStorage(storage: object | undefined): void {
-  if (IS_NATIVE && !storage && !hasWarned) {
-    hasWarned = true
-    console.warn('tidewire: local() has no storage, so writes will not survive a restart; pass storage: AsyncStorage')
+  if (IS_NATIVE && !storage) {
+    throw new TypeError('tidewire: local() would lose queued writes at a restart; pass storage: AsyncStorage')
   }
   if (storage && !isOutboxStorage(storage) && !has(storage, ITEM_METHODS)) {
     throw new TypeError(`tidewire: storage must have the methods ${METHODS} or ${ITEM_METHODS}`)
