@@ -143,6 +143,9 @@ it('the list is live and optimistic for two users, and empty for a stranger', as
   await stop(tidewire)
   await submit(bob, 'alone')
   await shows(bob, 'old new! alone')
+  const late = await signIn('ann')
+  await shows(late, 'old new! alone')
+  await late.close()
   await startTidewire()
   await shows(ann, 'old new! alone')
 

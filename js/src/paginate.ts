@@ -126,9 +126,10 @@ export function paginate<Row = AnyRow>(
   function read(before: readonly AnyRow[]): PagedState<AnyRow> {
     const { rows, ...ends } = shown ? view(shown) : { rows: [], hasMore: false, hasPrevious: false }
     const waiting = failure ? 'refused' : 'loading'
+    const error = failure ?? (shown ? undefined : _connection._outage)
     return {
       ...(shown?.getSnapshot() ?? { status: watched || failure ? waiting : 'idle' }),
-      ...(failure && { error: failure }),
+      ...(error && { error }),
       ...moves,
       ...ends,
       rows: rows.length === before.length && rows.every((row, i) => row === before[i]) ? before : Object.freeze(rows),

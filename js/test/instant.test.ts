@@ -128,7 +128,8 @@ describe('a local answer', () => {
     tab.network = 'down'
     await device.run()
     const { state } = tab.watch(list({ state: 1 }, descending))
-    expect(state()).toEqual({ status: 'loading', rows: [], ...(instant && { provisional: true }) })
+    const error = expect.objectContaining({ code: 'CONNECTION_FAILED' })
+    expect(state()).toEqual({ status: 'loading', error, rows: [], ...(instant && { provisional: true }) })
     for (const id of [2, 5]) tab.client.mutate(editIssue({ id, state: 1 }))
     expect(state()).toMatchObject({ status: 'stale', rows: [{ id: 5 }, { id: 2 }] })
   })

@@ -17,7 +17,7 @@ export type Status = 'idle' | 'loading' | 'live' | 'stale' | 'refused'
 /** The status, with what belongs to it. */
 export interface Standing {
   readonly status: Status
-  /** Why it is refused. */
+  /** Why it is refused, or why a query without rows is still `loading`. */
   readonly error?: TidewireError
   /**
    * When it is asked for again, in milliseconds since 1970. Absent: with the next connection or the

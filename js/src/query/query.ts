@@ -91,8 +91,10 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     const standing: Standing = denial && !waiting ? { status: 'refused', error: denial } : hold._standing(!waiting && !stale && !self._inDoubt, followed)
     const { _provisional: answer } = self
     const status = answer?.rows.length && standing.status === 'loading' ? 'stale' : standing.status
-    if (answer && status !== 'refused') store._set({ status, ...answer, provisional: true })
-    else store._set({ ...standing, rows: list ? (self._shown ?? list._rows) : NONE })
+    const error = status === 'loading' && self._lacksRows && connection._outage
+    const outage = error && { error }
+    if (answer && status !== 'refused') store._set({ status, ...outage, ...answer, provisional: true })
+    else store._set({ ...standing, ...outage, rows: list ? (self._shown ?? list._rows) : NONE })
   }
 
   /**

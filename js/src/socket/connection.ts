@@ -293,6 +293,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     timer._clear()
     headStartTimer._clear()
     goodSince = Date.now()
+    self._outage = undefined
     tokens._accepted(grantToken, frame.expiresInMs)
     heartbeat._begin(options.heartbeatMs ?? frame.heartbeatMs ?? 15_000)
     granted(frame.expiresInMs)
@@ -384,6 +385,8 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     // closes would otherwise be dialled at the shortest delay for ever.
     if (goodSince && Date.now() - goodSince >= backoff._maxMs) backoff._failures = 0
     if (slotAt) error = new TidewireError('DRAINING', { retryAfterMs: Math.max(0, slotAt - Date.now()) })
+    // A connection that ends may be back at once, so only a failed dial is an outage.
+    if (!goodSince && error.code !== self._outage?.code) self._outage = error
     leave(4004)
     release()
     const mine = epoch
@@ -407,6 +410,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     socket?.close(1000)
     leave(1000)
     stopped = error
+    self._outage = undefined
     for (const entry of queue._messages.splice(0)) entry._failed?.(error)
     if (status === 'signed-out') {
       person = {}
@@ -461,6 +465,8 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     _lookup: undefined as boolean | undefined,
     /** Whether the server has subscriptions to durable streams. */
     _streams: false,
+    /** Why dials fail, until one succeeds or the client stops. */
+    _outage: undefined as TidewireError | undefined,
     /** When a connection last ended without a close from the server. */
     _brokeAt: -Infinity,
     /** Gives the server two seconds to show that the connection still works. */
