@@ -82,6 +82,16 @@ type Welcome struct {
 	Claims string `json:"claims,omitempty"`
 	// Data is what the application has for this connection.
 	Data *json.RawMessage `json:"data,omitempty"`
+	// Conflicts has the mutations that detect conflicts, by name. Only the first welcome has it.
+	Conflicts map[string]*ComparedWrite `json:"conflicts,omitempty"`
+}
+
+// ComparedWrite tells a client which values a mutation compares with "before".
+type ComparedWrite struct {
+	// Of is the entity.
+	Of string `json:"of"`
+	// Update has the input of each compared column, as "$name".
+	Update map[string]string `json:"update"`
 }
 
 // Reply is a short answer about a subscription, a publication, a channel or the connection. Which

@@ -1,9 +1,11 @@
 // Generated optimistic updates and batches, against the real server.
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
-import { type AnyRow, type Client, type MutationRef, paginate, type QueryRef } from '../src/index.js'
+import { type AnyRow, type Client, defineMutation, type MutationRef, paginate, type QueryRef } from '../src/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
 import type { RunningTestServer } from '../src/testing/node.js'
+import { register } from '../src/write/registry.js'
+import type { MutationOptions } from '../src/write/types.js'
 import { startGeneratedApp } from './generated-app.js'
 import { startPostgres } from './postgres.js'
 
@@ -143,6 +145,26 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
     ['the outbox', {}],
     ['a client with batchWrites', null],
   ])('%s', (_, options) => {
+    it.each<[string, MutationOptions<AnyRow, unknown>]>([
+      ['no options', {}],
+      ['an optimistic update', { local: (tx, { id, title }) => tx.update('ticket', id as string, { title }) }],
+    ])("a plain definition with %s overwrites its own edits, and nobody else's", async (_, definition) => {
+      const rename = defineMutation('rename', definition)
+      onTestFinished(() => register(api.rename as never))
+      const client = open(options)
+      const titles = await watch(client, api.ticket({ id: 'a' }), 'title')
+      const own = ['one', 'two', 'three'].map((title) => rename({ id: 'a', title }))
+      expect(await outcomes(client, own)).toEqual(['ok', 'ok', 'ok'])
+      await until(() => titles.at(-1) === 'three')
+
+      vi.spyOn(globalThis, 'fetch').mockImplementation(async (url, init) => {
+        await app.sql("UPDATE tickets SET title = 'theirs' WHERE id = 'a'")
+        return send(url, init)
+      })
+      expect(await outcomes(client, [rename({ id: 'a', title: 'mine' })])).toEqual(['CONFLICT'])
+      expect(await app.sql("SELECT title FROM tickets WHERE id = 'a'")).toEqual([{ title: 'theirs' }])
+    })
+
     it('sends 500 writes that create and edit in at most 5 requests', async () => {
       const client = open(options)
       await watch(client, api.ticket({ id: 'a' }), 'id')

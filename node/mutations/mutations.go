@@ -188,6 +188,7 @@ func New(c Config) *Mutations {
 	ms := &Mutations{Config: c, failures: ratelog.Failures(c.Logger), byName: map[string]*declared{}}
 	ms.shown = &ms.Exposure
 	clients.WritesOf(ms).RunAs = ms.runAs
+	clients.WritesOf(ms).Compared = ms.comparedWrites
 	if c.Database != nil {
 		clients.WritesOf(ms).Lookup = ms.lookUp
 	}
@@ -195,6 +196,20 @@ func New(c Config) *Mutations {
 		ms.permissions = write.NewPermissions(c.Entity, c.Database, c.Catalog)
 	}
 	return ms
+}
+
+// comparedWrites describes the mutations that detect conflicts, by name and alias. A client needs
+// that to send "before" for a definition that was not generated.
+func (ms *Mutations) comparedWrites() map[string]*wire.ComparedWrite {
+	ms.mu.RLock()
+	defer ms.mu.RUnlock()
+	writes := map[string]*wire.ComparedWrite{}
+	for name, d := range ms.byName {
+		if d.Write != nil && d.Write.Conflict {
+			writes[name] = d.Write.Compared()
+		}
+	}
+	return writes
 }
 
 // newDeclared returns a mutation together with its write, condition and input rules.

@@ -334,6 +334,9 @@ func (s *Session) welcome(first bool) {
 		Streams:     sv.Streams,
 		Lookup:      clients.SessionsOf(sv).Writes.Lookup != nil,
 	}
+	if compared := clients.SessionsOf(sv).Writes.Compared; first && compared != nil {
+		w.Conflicts = compared()
+	}
 	w.Session, _ = s.Identity()
 	if g := s.grant(); g != nil {
 		w.Actor = g.Actor.ID

@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/node/source"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // Writes is what a node's mutations offer to its other parts.
@@ -17,6 +18,8 @@ type Writes struct {
 	// Lookup turns the data of the frame "lookup" into that of "found", which has about limit bytes
 	// at most. It is nil without a database.
 	Lookup func(ctx context.Context, cl source.Client, data []byte, limit int) ([]byte, error)
+	// Compared returns [wire.Welcome.Conflicts].
+	Compared func() map[string]*wire.ComparedWrite
 }
 
 // WritesOf returns the slot in a node's mutations.

@@ -26,7 +26,7 @@ export class Conflicts {
     const shown = touch?._before
     const { conflict, write, _extends } = options
     // An added `local` function may change other records than the one that the server compares.
-    const own = _extends && write && nameOf(write.of, idOf(write.key, _write.input as Columns))
+    const own = (_extends || _touched.size > 1) && write && nameOf(write.of, idOf(write.key, _write.input as Columns))
     if (!conflict || !shown || (own ? own !== name : _touched.size > 1)) return undefined
     const beneath = (column: string) => {
       for (const { _write, _touched } of this.#overlay._pendingOn(name)) {

@@ -8,6 +8,7 @@ import { queriesOf, type SharedQuery } from '../query/query.js'
 import type { QueryState } from '../query/state.js'
 import type { RowsFrame, ServerFrame } from '../socket/frames.js'
 import { sameIdentity } from '../socket/identity.js'
+import { withConflicts } from '../write/conflict.js'
 import { keyed } from '../write/declared.js'
 import { requireValid } from '../write/input.js'
 import { renamed } from '../write/keys.js'
@@ -290,7 +291,7 @@ class LocalClient implements Local {
     checked(this.#client, this._store, update, options)
     const own = { ...update, _touched: withoutSiblings(options, update._touched) }
     const lookalikes = lookalikesOf(this._store, update)
-    const before = this.#conflicts._baseline(options, own)
+    const before = this.#conflicts._baseline(withConflicts(this.#client, name, options), own)
     const [[record, touch] = []] = own._touched
     const { steps } = options
     const isSingle = !steps || (steps.length === 1 && !steps[0]?.each && !steps[0]?.match)

@@ -3,7 +3,7 @@ import { orm } from '../held/orm.js'
 import { queriesOf } from '../query/query.js'
 import { createTimer } from '../socket/timer.js'
 import { withBigints } from '../write/bigints.js'
-import { pick } from '../write/conflict.js'
+import { pick, withConflicts } from '../write/conflict.js'
 import { predict } from '../write/declared.js'
 import { normalize } from '../write/input.js'
 import { nameOf, renamed } from '../write/keys.js'
@@ -88,7 +88,8 @@ export class Overlay {
     const { _write: made, _options: given } = update
     const { input, options } = given ? { input: made.input, options: given } : this.#definitions._shown(made)
     const { local, _extends } = options
-    const { write, steps } = local && !_extends ? {} : options
+    const declared = withConflicts(this.#client, made.name, options)
+    const { write, steps } = local && !_extends ? {} : declared
     // A function may already update the table's other entities, and an amount must count once.
     const own = local ? steps?.map((step) => ({ ...step, also: [] })) : steps
     const writes = write ? [write, ...(local ? [] : (write.also ?? [])).map((of) => ({ ...write, of }))] : []

@@ -551,7 +551,9 @@ export class Uplink {
 
   #welcomed(frame: Welcome): void {
     const first = !this.#welcome
-    frame = { data: this.#welcome?.data, ...frame }
+    // Only the first welcome has `data` and `conflicts`.
+    const { data, conflicts } = this.#welcome ?? {}
+    frame = { data, ...(conflicts && { conflicts }), ...frame }
     this.#welcome = frame
     this.#grant(frame.expiresInMs)
     if (first) {

@@ -6,7 +6,7 @@ import type { Closed } from '../fallback/types.js'
 import { warn } from '../held/hold.js'
 import { defined } from '../held/defined.js'
 import { createStore } from '../held/observable.js'
-import { type ClientFrame, decode, PROTOCOL, type ServerFrame, type Welcome } from './frames.js'
+import { type ClientFrame, type ComparedWrite, decode, PROTOCOL, type ServerFrame, type Welcome } from './frames.js'
 import { createHeartbeat } from './heartbeat.js'
 import { randomId } from './id.js'
 import { createLogin } from './login.js'
@@ -311,6 +311,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     self._spare = !!frame.spare
     self._lookup = !!frame.lookup
     self._streams = !!frame.streams
+    self._conflicts = new Map(Object.entries(frame.conflicts ?? {}))
     me = defined<NonNullable<typeof me>>({ session, actor })
     queue._open(current as WebSocket, frame.limits, () => handler._ready(session))
     // A listener may have closed the client.
@@ -465,6 +466,8 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     _lookup: undefined as boolean | undefined,
     /** Whether the server has subscriptions to durable streams. */
     _streams: false,
+    /** The mutations that detect conflicts, as the last server has described them. */
+    _conflicts: new Map<string, ComparedWrite>(),
     /** Why dials fail, until one succeeds or the client stops. */
     _outage: undefined as TidewireError | undefined,
     /** When a connection last ended without a close from the server. */

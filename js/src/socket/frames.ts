@@ -169,6 +169,8 @@ export interface Welcome {
   readonly spare?: boolean
   /** The server answers `lookup` with a {@link FoundFrame}. */
   readonly lookup?: boolean
+  /** The mutations that detect conflicts, by name. Only the first welcome has it. */
+  readonly conflicts?: Readonly<Record<string, ComparedWrite>>
   /** Durable streams can be subscribed to, as the channels `stream/NAME`. */
   readonly streams?: boolean
   /** The server identifies clients without a token by their cookies. */
@@ -423,4 +425,10 @@ export function decode(text: unknown): ServerFrame | undefined {
   } catch {
     return
   }
+}
+
+/** The entity of a `server-wins` mutation, and the input of each compared column as `$name`. */
+export interface ComparedWrite {
+  readonly of: string
+  readonly update: Readonly<Record<string, string>>
 }

@@ -1,7 +1,10 @@
 /** Conflict rules that hold with and without an outbox. */
 
+import type { LinkedClient } from '../client.js'
 import { attempt } from '../held/observable.js'
 import { orm } from '../held/orm.js'
+import { queriesOf } from '../query/query.js'
+import type { Shape } from '../socket/frames.js'
 import { isSupplied } from './declared.js'
 import type { Attempt } from './request.js'
 import type { Columns } from './tx.js'
@@ -12,6 +15,25 @@ const MAX_MERGES = 3
 
 export const pick = (row: Columns, columns: readonly string[]): Columns =>
   Object.fromEntries(columns.filter((column) => column in row).map((column) => [column, row[column]]))
+
+type Level = Pick<Shape, 'of' | 'key' | 'include'>
+
+const withIncludes = (level: Level): Level[] => [
+  level,
+  ...Object.values(level.include ?? {}).flatMap((include) => ('of' in include ? withIncludes(include) : [])),
+]
+
+/** Completes a definition that does not know that the server compares its write with `before`. */
+export function withConflicts(client: LinkedClient, name: string, options: AnyOptions): AnyOptions {
+  const compared = client._link._connection._conflicts.get(name)
+  const { conflict, local, send, steps } = options
+  const isComplete = conflict && (local ?? options.write ?? steps)
+  if (!compared || send || isComplete) return options
+  // Without a query of the entity, the user has seen nothing to compare.
+  const levels = queriesOf(client).flatMap(({ _shape }) => (_shape ? withIncludes(_shape) : []))
+  const key = levels.find(({ of }) => of === compared.of)?.key
+  return key ? { write: { ...compared, key }, ...options, conflict: conflict ?? 'server-wins' } : options
+}
 
 /** Of the columns that a write changes, those that are compared: not `$now` and the like. */
 export function comparedColumns({ write }: AnyOptions, changed: readonly string[]): readonly string[] {

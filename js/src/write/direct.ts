@@ -82,7 +82,7 @@ class DirectQueue {
       key: randomId(),
       // A `send` function may take what is not JSON, such as a file.
       input: options.send ? input : copyInput(input),
-      ...this.#seen._inspect(options, input),
+      ...this.#seen._inspect(name, options, input),
       _result: new Deferred(),
       _cancelled: new AbortController(),
       _people: [_person, _cleared],

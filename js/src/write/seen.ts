@@ -5,7 +5,7 @@ import { includedIn } from '../query/included.js'
 import { queriesOf } from '../query/query.js'
 import { type Fingerprint, sameIdentity } from '../socket/identity.js'
 import { withBigints } from './bigints.js'
-import { comparedColumns, pick } from './conflict.js'
+import { comparedColumns, pick, withConflicts } from './conflict.js'
 import { predict } from './declared.js'
 import { nameOf } from './keys.js'
 import { createReach, type Reach } from './reach.js'
@@ -41,7 +41,8 @@ export class Seen {
   }
 
   /** The columns that a write changes, and the values to compare if it detects conflicts. */
-  _inspect(options: AnyOptions, input: unknown): { _changes: Changes; before: Columns | undefined } {
+  _inspect(mutation: string, given: AnyOptions, input: unknown): { _changes: Changes; before: Columns | undefined } {
+    const options = withConflicts(this.#client, mutation, given)
     this.#prune()
     const changes = new Map<string, Columns>()
     let row: Columns | undefined
@@ -77,7 +78,8 @@ export class Seen {
       changes.set(name, Object.fromEntries(Object.keys(columns).map((column) => [column, rows.get(name)?.[column]])))
     }
     // A barrier costs a round trip, which only conflict detection needs.
-    if (changes.size && [...registry.values()].some(({ options }) => options.conflict)) {
+    const isDescribed = this.#client._link._connection._conflicts.size > 0
+    if (changes.size && (isDescribed || [...registry.values()].some(({ options }) => options.conflict))) {
       this.#recent.push({
         _barrier: this.#reach._ask(),
         _identity: identity,
