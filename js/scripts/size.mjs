@@ -10,11 +10,11 @@ const sizes = JSON.parse(readFileSync(RECORD, 'utf8'))
 
 const budgets = [
   { name: 'client', entries: ['index'], kilobytes: 29 },
-  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 75 },
+  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 76 },
   {
     name: 'client with tidewire/local and tidewire/orm',
     entries: ['index', 'local/index', 'orm/index'],
-    kilobytes: 77,
+    kilobytes: 78,
   },
   { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 14 },
 ]

@@ -270,7 +270,7 @@ export function followed(rows: Rows): Rows {
   })
 }
 
-/** The failed write that stands for a value which storage cannot read. Discarding it deletes that. */
+/** The failed write that stands for an unreadable value. Discarding it deletes the value. */
 function unreadable(id: number): string {
   const error = { code: 'MUTATION_STALLED', message: 'the storage cannot read this write', at: 0 }
   return JSON.stringify({ key: `${UNREADABLE} ${id}`, name: UNREADABLE, input: {}, at: 0, error })
