@@ -83,16 +83,38 @@ func (d *declarations) sqlReaderLocked(table string) string {
 	return ""
 }
 
-// distinct leaves each key once in a result of SQL. A declared key that repeats is an error.
-func (rd *reading) distinct() {
-	def, seen := &rd.plan.q.Definition, make(map[row.Value]bool, len(rd.res.images))
-	rd.res.images = slices.DeleteFunc(rd.res.images, func(img *image) bool {
-		repeated := seen[img.key]
-		if seen[img.key] = true; repeated && len(def.Key) > 0 {
-			rd.err = fmt.Errorf("%w: %s: the key (%s) is not unique", ErrRefused, def.Name, strings.Join(def.Key, ", "))
+// numberEqualRows gives each row of a result of SQL a key of its own in the window. A declared key
+// that repeats is an error.
+func (rd *reading) numberEqualRows() {
+	def := &rd.plan.q.Definition
+	seen := make(map[row.Value]bool, len(rd.res.images))
+	repeats := map[row.Value]int{}
+	for i, img := range rd.res.images {
+		if !seen[img.key] {
+			seen[img.key] = true
+			continue
 		}
-		return repeated
-	})
+		if len(def.Key) > 0 {
+			key := strings.Join(def.Key, ", ")
+			rd.err = fmt.Errorf("%w: %s: the key (%s) is not unique", ErrRefused, def.Name, key)
+			return
+		}
+		repeats[img.key]++
+		key := row.OpaqueValue(fmt.Sprintf("%d %#v", repeats[img.key], img.key))
+		repeat := imageOf(img.row, key, img.projection)
+		repeat.isRepeat = true
+		rd.res.images[i] = repeat
+	}
+}
+
+// involvesEqualRows reports whether a window has equal rows, or had them before some ops. Clients
+// find a row by its values then, so a patch could not say which of those rows it means.
+func (w *window) involvesEqualRows(ops []op) bool {
+	if w.q.Definition.SQL == "" {
+		return false
+	}
+	return slices.ContainsFunc(w.slots, func(s slot) bool { return s.img.isRepeat }) ||
+		slices.ContainsFunc(ops, func(o op) bool { return o.old != nil && o.old.isRepeat })
 }
 
 // failsOnData reports whether a read failed on its rows, as by a cast or a division by zero. Such a

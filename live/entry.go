@@ -422,7 +422,7 @@ func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
 		return Frame{Version: en.version}, true
 	}
 	en.knowSumLocked(w.sum)
-	if len(ops) > 16+2*w.shown() {
+	if len(ops) > 16+2*w.shown() || w.involvesEqualRows(ops) {
 		en.forgetLocked()
 		rows := w.slots[:w.shown()]
 		f = Frame{Version: en.version, Payload: appendSnapshot(nil, en.id, en.version, en.epoch, w.q.Table, rows, w.sum), Snapshot: true}

@@ -123,7 +123,7 @@ func (rd *reading) endPage() (last bool) {
 	q, res := rd.plan.q, rd.res
 	limited := q.Definition.Limit > 0
 	if q.Definition.SQL != "" {
-		rd.distinct()
+		rd.numberEqualRows()
 	}
 	rd.pages++
 	rd.total += rd.rows

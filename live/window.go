@@ -23,6 +23,7 @@ type image struct {
 
 	projection *row.Projection
 	once       sync.Once
+	isRepeat   bool // an earlier row of its result is equal: see [reading.numberEqualRows]
 	json       []byte
 	sum        uint64
 
@@ -473,7 +474,7 @@ func (w *window) succeed(next *window) []op {
 	}
 	for _, s := range before {
 		if !kept[s.img.key] {
-			dels = append(dels, op{key: s.img.row})
+			dels = append(dels, op{key: s.img.row, old: s.img})
 		}
 	}
 	return steps(dels, stale, puts)

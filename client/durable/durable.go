@@ -61,8 +61,8 @@ type Options struct {
 	// Retry is how long temporary failures in a row are retried. Zero means a minute.
 	Retry time.Duration
 	// Lease gives the writers of [Create] a lease. Such a writer may be silent for any time, but
-	// loses its stream if its process stalls for durable_streams.lease. No second writer can
-	// continue its stream. False means that a stream ends after a silence of durable_streams.idle.
+	// loses its stream if its process stalls for durable_streams.lease. False means that a stream
+	// ends after a silence of durable_streams.idle.
 	Lease bool
 }
 

@@ -3,7 +3,6 @@ package durable
 import (
 	"context"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -34,13 +33,16 @@ func (o Options) postAlone(ctx context.Context, w write) outcome {
 		c.header.Set("Producer-Id", w.writer)
 		c.header.Set("Producer-Epoch", "0")
 		c.header.Set("Producer-Seq", strconv.Itoa(w.seq))
+		// Stream-Seq must rise, so of two writers that began together only one makes its first write.
+		if w.seq == 0 {
+			c.header.Set("Stream-Seq", "0")
+		}
 	}
 	header, err := o.exchange(ctx, attemptTimeout+time.Duration(len(w.data)/slowestUpload)*time.Second, c)
 	return outcome{header.Get("Stream-Closed-By"), err}
 }
 
-// createAlone creates a stream without a lease. If it has data already, that is an error for a
-// writer that has asked for a lease, and a warning for any other.
+// createAlone creates a stream without a lease. It fails if the stream has data already.
 func (o Options) createAlone(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -49,15 +51,10 @@ func (o Options) createAlone(ctx context.Context, name string) error {
 		return err
 	}
 	used, err := o.hasData(ctx, name)
-	switch {
-	case used && o.Lease:
+	if used {
 		return wire.Errorf(wire.CodeStreamConflict, "the stream has the data of another writer; give each attempt a stream of its own")
-	case o.Lease:
-		return err
-	case used:
-		slog.WarnContext(ctx, "durable: appending to the data of another writer; give each attempt a stream of its own", "stream", name)
 	}
-	return nil
+	return err
 }
 
 func (o Options) hasData(ctx context.Context, name string) (bool, error) {

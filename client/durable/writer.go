@@ -57,9 +57,9 @@ type Writer struct {
 	closing string // how the stream is to be closed behind the queue; empty before
 }
 
-// Create creates a stream of JSON values, which needs a name of its own. With [Options].Lease, it
-// fails with STREAM_CONFLICT if another writer has written to it. ctx bounds the writer's whole
-// life. If it ends first, readers learn that the stream is incomplete.
+// Create creates a stream of JSON values, which needs a name of its own. It fails with
+// STREAM_CONFLICT if another writer has written to it. ctx bounds the writer's whole life. If it
+// ends first, readers learn that the stream is incomplete.
 func Create(ctx context.Context, opts Options, name string) (*Writer, error) {
 	w := &Writer{opts: opts, name: name, producer: rand.Text(), wake: make(chan struct{}, 1)}
 	err := opts.retry(ctx, func() (bool, error) { return false, w.create(ctx) })

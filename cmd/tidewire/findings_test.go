@@ -29,7 +29,7 @@ queries:
 documents:
   - {pattern: 'page.{id}', guard: public, row: {entity: page, write: "TRUE"}, updates: edits}
 mutations:
-  - {name: stamp, entity: person, update: {note: now(), ends: $now}, guard: public}
+  - {name: stamp, entity: person, update: {note: Copy of $note, ends: $now}, guard: public}
 `
 
 // mistake is one of those in mistakenDeclarations.

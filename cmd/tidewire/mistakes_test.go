@@ -90,6 +90,7 @@ var ordinaryMistakes = []struct {
 	{17, "update: {title: lower($title)}", `mutation "edit": column title gets the literal text`, "use sql"},
 	{17, "update: {title: Copy of $title}", `mutation "edit": column title gets the literal text`, "as an input"},
 	{17, `update: {title: "'done'"}`, `mutation "edit": column title gets the literal text`, "remove them"},
+	{17, "update: {title: now()}", "gets the text", "write $now"},
 	{17, "update: {title: coalesce($a, $b)}", "ended a value at its comma", "use sql"},
 	{17, "update: [title]", "is a list", "{title: $title}"},
 	{17, "set: {title: $title}", "unknown key", "did you mean mutations[0].update?"},

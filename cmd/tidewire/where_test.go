@@ -85,6 +85,14 @@ func TestCheckFailsForAnUnboundedWhereAndAForbiddenWrite(t *testing.T) {
 	mustRun(t, "check", "-c", notesWith(t, "entity: note, where: id <= $upTo, update: {gone: $now}, may_hide: [gone]"))
 }
 
+func TestCheckRefusesAnExpressionAsAValueUnlessItIsAccepted(t *testing.T) {
+	t.Parallel()
+	const stamp = "entity: note, update: {n: now()}"
+	_, _, err := tw(t, nil, "check", "-c", notesWith(t, stamp))
+	wantInText(t, sprint(err), "line ", "write $now", "accept: EXPRESSION_AS_TEXT")
+	mustRun(t, "check", "-c", notesWith(t, stamp+", accept: EXPRESSION_AS_TEXT"))
+}
+
 func TestDoctorAdvisesMovingTheTrashOutOfAPolicy(t *testing.T) {
 	t.Parallel()
 	db := newAppDB(t, testenv.Postgres(t), `CREATE TABLE notes (id int PRIMARY KEY, owner text, gone timestamptz, state int);

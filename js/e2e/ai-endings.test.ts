@@ -311,7 +311,7 @@ it('runs a client tool after its approval', async () => {
 })
 
 it('marks a client tool whose page has left, and does not run it again', async () => {
-  const { reply, open, saved, lastPrompt } = await start({ repeatClientTools: false })
+  const { reply, open, saved, lastPrompt } = await start()
   const pay = vi.fn(() => new Promise(() => {}))
   const locate = vi.fn(() => 'At home')
   const callOf = (toolName: string) => ({ type: 'tool-input-available', toolCallId: toolName, toolName, input: {} })

@@ -1,5 +1,5 @@
 import { stream as readWithPublishedClient } from '@durable-streams/client'
-import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { createClient } from '../src/index.js'
 import { createStream, readStream } from '../src/server.js'
@@ -135,16 +135,24 @@ it('ends a silent writer after idle, unless it has a lease', async () => {
   expect(await leased.pipe(numbers(1))).toBe('writer')
 })
 
-it('lets a writer without a lease continue a stream, with a warning', async () => {
-  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
+it('refuses a second writer without a lease', async () => {
   const first = await createStream('reply.steps', backend())
   await first.write('first')
   await expect.poll(async () => (await readStream(first.name, backend())).values).toEqual(['first'])
-  await (await createStream(first.name, backend())).pipe(numbers(1))
+  const second = createStream(first.name, backend())
+  await expect(second).rejects.toMatchObject({ code: 'STREAM_CONFLICT' })
+  await first.pipe(numbers(1))
   expect(await all(first.name)).toEqual(['first', 0])
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('reply.steps has the data of another writer')]])
-  await first.fail()
+})
+
+it('stores the values of only one of two writers that began together', async () => {
+  const first = await createStream('reply.together', backend())
+  const second = await createStream(first.name, backend())
+  await first.write('first')
+  await expect.poll(async () => (await readStream(first.name, backend())).values).toEqual(['first'])
+  await expect(second.pipe(numbers(3))).rejects.toMatchObject({ code: 'STREAM_CONFLICT' })
+  await first.pipe(numbers(1))
+  expect(await all(first.name)).toEqual(['first', 0])
 })
 
 it('refuses a second writer with a lease, and lets a reader wait for the first', async () => {

@@ -7,14 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
-
-// expression matches a JSON string that was probably meant to be evaluated.
-var expression = regexp.MustCompile(`(?i)^"([a-z_][\w.]*\(('.*'|\d*)\)|current_(timestamp|date)|(actor|new)\.\S+)"$`)
 
 var (
 	// embeddedParam matches a JSON string with a parameter inside. One that begins with $ has been
@@ -34,7 +32,18 @@ func (w *Write) Lint() (mistakes []string) {
 	if p == nil {
 		return nil
 	}
-	return append(w.lintValues(p), w.alwaysForbidden(p)...)
+	return slices.Concat(w.lintValues(p), storedExpressions(p), w.alwaysForbidden(p))
+}
+
+// storedExpressions finds declared values such as now(), which are stored as text.
+func storedExpressions(p *plan) (mistakes []string) {
+	for _, s := range p.sets {
+		if fix := inputs.ExpressionFix(strings.Trim(string(s.literal), `"`)); fix != "" {
+			name := p.table.Columns[s.column].Name
+			mistakes = append(mistakes, fmt.Sprintf("column %s gets the text %s: %s", name, s.literal, fix))
+		}
+	}
+	return mistakes
 }
 
 // alwaysForbidden finds declared values that fail the rules for the new row.
@@ -76,9 +85,6 @@ func (w *Write) lintValues(p *plan) (mistakes []string) {
 	}
 	for _, s := range p.sets {
 		switch name := p.table.Columns[s.column].Name; {
-		case expression.Match(s.literal):
-			mistakes = append(mistakes, fmt.Sprintf(
-				"column %s gets the literal text %s: for a computed value, use $new.uuid, $now or $actor.CLAIM", name, s.literal))
 		case upserts && s.fromClient() && slices.Contains(p.table.Key, s.column) && hasSequence(p.table.Columns[s.column]):
 			mistakes = append(mistakes, "the upsert inserts the client's "+name+", which does not advance its sequence, so a later insert can fail "+
 				"with UNIQUE: find the row by another unique key with on, or use a UUID")

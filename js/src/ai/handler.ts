@@ -74,8 +74,8 @@ export interface ChatHandlerOptions<Message extends ChatMessage = ChatMessage> {
    */
   readonly maxHistoryLength?: number | undefined
   /**
-   * Whether another page runs a client tool again if the first one has left without a result. With
-   * false, the call ends with `outcomeUnknown` instead. Default true.
+   * Whether another page runs a client tool again if the first one has left without a result. That
+   * suits a dialog. By default, the call ends with `outcomeUnknown` instead.
    */
   readonly repeatClientTools?: boolean | undefined
   /** The least time between two writes of a reply, up to 5,000. Default 50. */
@@ -180,7 +180,7 @@ export function createChatHandler<Message extends ChatMessage>(options: ChatEndp
       _files: filesOf(chat),
       _replies: repliesOf(chat),
       _maxHistoryLength: maxHistoryLength,
-      _repeatClientTools: options.repeatClientTools ?? true,
+      _repeatClientTools: options.repeatClientTools ?? false,
       _callModel: (call) => options.reply({ ...call, messages: call.messages as Message[], chat, user, body, request }),
     }
     return Response.json(await perform(context, action))

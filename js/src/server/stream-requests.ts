@@ -27,20 +27,14 @@ export const pathOf = (name: string) => `durable-streams/${encodeURIComponent(na
 const closedByOf = ({ headers }: Reply) => (headers.get('stream-closed-by') ?? undefined) as ClosedBy | undefined
 const closing = (by: ClosedBy) => ({ 'stream-closed': 'true', 'stream-closed-by': by })
 
-/**
- * Creates a stream without a lease. If it has data already, that is an error for an `exclusive`
- * writer, and a warning for any other.
- */
-export async function createAlone(endpoint: Endpoint, name: string, exclusive: boolean): Promise<void> {
+/** Creates a stream without a lease. It rejects if the stream has data already. */
+export async function createAlone(endpoint: Endpoint, name: string): Promise<void> {
   const headers = { 'content-type': 'application/json' }
   const { status } = await exchange(endpoint, { method: 'PUT', path: pathOf(name), headers, expects: OFFSET })
   if (status === 201) return
+  const { body } = await exchange(endpoint, { path: pathOf(name), expects: OFFSET })
   const cause = `the stream ${name} has the data of another writer; give each attempt a stream of its own`
-  const hasData = exchange(endpoint, { path: pathOf(name), expects: OFFSET }).then(
-    ({ body }) => body.length > '[]'.length,
-  )
-  if (exclusive && (await hasData)) throw new TidewireError('STREAM_CONFLICT', { cause })
-  if (await hasData.catch(() => false)) console.warn(`tidewire: ${cause}`)
+  if (body.length > '[]'.length) throw new TidewireError('STREAM_CONFLICT', { cause })
 }
 
 /** Waits a while for a stream to be closed. As a reader, it makes the server close an idle one. */
@@ -60,7 +54,9 @@ export function postAlone(
   signal: AbortSignal,
 ): Promise<Outcome<Written>> {
   const path = pathOf(stream)
-  const headers = { 'producer-id': writer, 'producer-epoch': '0', 'producer-seq': String(seq) }
+  const producer = { 'producer-id': writer, 'producer-epoch': '0', 'producer-seq': String(seq) }
+  // Stream-Seq must rise, so of two writers that began together only one can make its first write.
+  const headers = { ...producer, ...(seq === 0 && { 'stream-seq': '0' }) }
   const call: Call =
     data || close
       ? { method: 'POST', path, headers: { ...headers, ...(close && closing(close)) }, ...(data && { body: data }) }

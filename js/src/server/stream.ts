@@ -8,9 +8,8 @@ import { awaitClosing, closeStream, createAlone, pathOf, postAlone } from './str
 export interface StreamOptions {
   /**
    * Gives the writer a lease. It may then be silent for any time, but loses its stream if its
-   * process stalls for `durable_streams.lease`. No second writer can continue the stream, and all
-   * such writers of a process share their requests. By default, a stream ends after a silence of
-   * `durable_streams.idle`.
+   * process stalls for `durable_streams.lease`. All such writers of a process share their
+   * requests. By default, a stream ends after a silence of `durable_streams.idle`.
    */
   readonly lease?: boolean | undefined
   /**
@@ -75,7 +74,7 @@ export function checkInterval(ms: number | undefined): void {
     throw new TidewireError('CONFIG_INVALID', { cause: `intervalMs is ${ms}, want 0 to ${MAX_INTERVAL_MS}` })
 }
 
-/** Creates a stream of JSON values. Each stream needs a name of its own. */
+/** Creates a stream of JSON values. A second writer of one name gets `STREAM_CONFLICT`. */
 export async function createStream<Value>(
   endpoint: Endpoint,
   name: string,
@@ -94,7 +93,7 @@ export async function createFlushingWriter<Value>(
   const id = crypto.randomUUID()
   const wantsLease = !!options?.lease
   const leased = wantsLease && (await createLeased(given, name, id))
-  if (!leased) await createAlone(given, name, wantsLease)
+  if (!leased) await createAlone(given, name)
   const retryMs = given.retryMs ?? RETRY_MS
   const endpoint = { ...given, retryMs: wantsLease ? Math.max(retryMs, RETRY_MS) : retryMs }
   const writer = new Writer<Value>(endpoint, name, id, leased, options?.intervalMs ?? TICK_MS)

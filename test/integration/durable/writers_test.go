@@ -97,16 +97,6 @@ func TestASilentWriterWithoutALeaseEndsAfterIdle(t *testing.T) {
 	}
 }
 
-func TestAWriterWithoutALeaseContinuesAStream(t *testing.T) {
-	t.Parallel()
-	n := start(t, memory(), tidewire.DurableStreamOptions{})
-	n.want(http.StatusCreated, "PUT", "reply.1", key, "1")
-	w := n.createWith(as(n.http.URL, key), "reply.1")
-	n.wantAt("/v1/durable-streams", `"leased":false`)
-	check(t, errors.Join(w.Write(2), w.Close()))
-	read(t, as(n.http.URL, "ann"), "reply.1").wantEnd(t, nil, "1", "2")
-}
-
 func TestAWebhookReportsADeadWriterThatNobodyReads(t *testing.T) {
 	testenv.RealTime(t)
 	t.Parallel()
@@ -151,6 +141,27 @@ func TestASecondWriterIsRefused(t *testing.T) {
 	w := must(durable.Create(t.Context(), older, "reply.2"))
 	check(t, errors.Join(w.Write(4), w.Close()))
 	read(t, older, "reply.2").wantEnd(t, nil, "4")
+}
+
+func TestASecondWriterWithoutALeaseIsRefused(t *testing.T) {
+	t.Parallel()
+	n := start(t, memory(), tidewire.DurableStreamOptions{})
+	plain := leasing(n.http.URL)
+	plain.Lease = false
+	first := must(durable.Create(t.Context(), plain, "reply.1"))
+	early := must(durable.Create(t.Context(), plain, "reply.1"))
+	r := read(t, as(n.http.URL, "ann"), "reply.1")
+	check(t, first.Write(1))
+	r.await(t, 1)
+	_, lateErr := durable.Create(t.Context(), plain, "reply.1")
+	_ = early.Write(2) // Close reports the failure.
+	for i, err := range []error{early.Close(), lateErr} {
+		if !errors.Is(err, code(wire.CodeStreamConflict)) {
+			t.Errorf("writer %d: %v, want STREAM_CONFLICT", i, err)
+		}
+	}
+	check(t, errors.Join(first.Write(3), first.Close()))
+	r.wantEnd(t, nil, "1", "3")
 }
 
 func TestEachWriteOfABatchFailsAlone(t *testing.T) {

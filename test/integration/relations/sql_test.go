@@ -73,7 +73,8 @@ func TestSQLShowsOnlyWhatEntitiesShow(t *testing.T) {
 			{"WITH t AS (SELECT * FROM comments) SELECT max(id) AS n FROM t", "[{n:100}]"},
 			{"SELECT * FROM users", "[{id:1,name:Ann}]"},
 			{"SELECT u.name, count(*) AS n FROM users u, tasks WHERE u.id = $actor.id GROUP BY u.id", "[{n:2,name:Ann}]"},
-			{"SELECT 1 AS n FROM tasks", "[{n:1}]"},
+			{"SELECT 1 AS n FROM tasks", "[{n:1},{n:1}]"},
+			{"SELECT DISTINCT 1 AS n FROM tasks", "[{n:1}]"},
 			{"SELECT '$a;' AS n", "[{n:$a;}]"},
 			{"SELECT id FROM users ORDER BY secret", hidden},
 			{`SELECT "secret" FROM users`, hidden},
@@ -130,6 +131,30 @@ func TestSQLShowsOnlyWhatEntitiesShow(t *testing.T) {
 		e.outcome(query.Definition{Entity: "user", Group: []string{"secret"}}, "", "not shown")
 		e.outcome(query.Definition{Entity: "user", Values: map[string]string{"n": "max(secret)"}}, "", "not shown")
 		e.outcome(query.Definition{Entity: "draft", Values: map[string]string{"n": "count(*)"}}, "", "cannot apply a policy")
+	})
+}
+
+func TestEqualRowsOfSQLChangeBySnapshots(t *testing.T) {
+	withTracker(t, func(t *testing.T, db *database, e *engine, _ *live.Entry) {
+		db.exec(`CREATE TABLE pay (id integer PRIMARY KEY, n integer);
+			INSERT INTO pay VALUES (1, 5), (2, 7)`)
+		en := must(e.try(query.Definition{SQL: "SELECT n FROM pay ORDER BY id", Unfiltered: true}, ""))
+		for _, step := range []struct {
+			change, rows string
+			isSnapshot   bool
+		}{
+			{"INSERT INTO pay VALUES (3, 5), (4, 5)", "[{n:5},{n:7},{n:5},{n:5}]", true},
+			{"UPDATE pay SET n = 8 WHERE id = 2", "[{n:5},{n:8},{n:5},{n:5}]", true},
+			{"DELETE FROM pay WHERE id > 2", "[{n:5},{n:8}]", true},
+			{"UPDATE pay SET n = 9 WHERE id = 2", "[{n:5},{n:9}]", false},
+		} {
+			version := en.Version()
+			db.exec(step.change)
+			e.wantRows(en, step.rows)
+			if _, byPatches := en.Since(version, 1<<20); byPatches == step.isSnapshot {
+				t.Errorf("%s: patches lead to the result: %v", step.change, byPatches)
+			}
+		}
 	})
 }
 

@@ -26,6 +26,8 @@ const (
 	CodeSuspect   = "CONDITION_SUSPECT"
 	CodeForbidden = "WRITE_ALWAYS_FORBIDDEN"
 	CodeUnbounded = "WHERE_UNBOUNDED"
+
+	CodeStoredExpression = "EXPRESSION_AS_TEXT"
 )
 
 // These codes are risks that may be intended.

@@ -10,14 +10,15 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/config"
+	"github.com/tidewire/tidewire/internal/db/inputs"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/syntax"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/finding"
 )
 
-// Mistaken finds the writes that their own rules always forbid, and those that remove whatever
-// matches when they arrive.
+// Mistaken finds the writes that their own rules always forbid, that store an expression as text,
+// or that remove whatever matches when they arrive.
 func Mistaken(cfg config.Config) (found []finding.Finding) {
 	var writes []config.Mutation
 	for _, m := range cfg.Mutations { // An amount says nothing of the new value.
@@ -30,6 +31,7 @@ func Mistaken(cfg config.Config) (found []finding.Finding) {
 	}
 	for _, m := range writes {
 		found = append(found, alwaysForbidden(cfg, m)...)
+		found = append(found, storedExpressions(m)...)
 		if m.Where != "" && (m.Delete || len(m.MayHide) > 0) && !slices.ContainsFunc(tokenize(m.Where, sqltext.PostgreSQL), isBound) {
 			found = append(found, mutationNamed(m.Name).warn(CodeUnbounded,
 				"its where has no input, so a write that was queued offline also removes rows that its user has never seen",
@@ -37,6 +39,19 @@ func Mistaken(cfg config.Config) (found []finding.Finding) {
 		}
 	}
 	return slices.Compact(found)
+}
+
+func storedExpressions(m config.Mutation) (found []finding.Finding) {
+	for _, values := range []map[string]any{m.Insert, m.Update} {
+		for _, column := range slices.Sorted(maps.Keys(values)) {
+			text, _ := values[column].(string)
+			if fix := inputs.ExpressionFix(text); fix != "" {
+				problem := fmt.Sprintf("column %s gets the text %q, because values are not SQL", column, text)
+				found = append(found, mutationNamed(m.Name).warn(CodeStoredExpression, problem, fix))
+			}
+		}
+	}
+	return found
 }
 
 func isBound(token string) bool { return isInput(token) || strings.HasPrefix(token, "$step.") }

@@ -1,6 +1,7 @@
 package accesslint_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
@@ -50,6 +51,39 @@ func TestWriteThatItsOwnRuleAlwaysForbids(t *testing.T) {
 		})
 		if len(found) > 1 || (len(found) == 1) != c.forbidden {
 			t.Errorf("%s with %v: %v, want a warning: %t", c.visible, c.value, found, c.forbidden)
+		}
+	}
+}
+
+func TestExpressionThatIsStoredAsText(t *testing.T) {
+	for value, fix := range map[string]string{
+		"now()":             "write $now",
+		"CURRENT_TIMESTAMP": "write $now",
+		"datetime('now')":   "write $now",
+		"gen_random_uuid()": "write $new.uuid",
+		"actor.id":          "write $actor.id",
+		"new.uuid":          "write $new.uuid",
+		"random()":          "use sql",
+		"$now":              "",
+		"$actor.id":         "",
+		"now":               "",
+		"item(s)":           "",
+		"new.txt":           "",
+	} {
+		values := map[string]any{"x": value}
+		for _, m := range []config.Mutation{
+			{Entity: "e", Insert: values},
+			{Entity: "e", Update: values},
+			{Entity: "e", Upsert: values},
+			{Steps: []config.Step{{Entity: "e", Update: values}}},
+		} {
+			found := accesslint.Mistaken(config.Config{Mutations: []config.Mutation{m}})
+			switch {
+			case fix == "" && len(found) > 0:
+				t.Errorf("%s: got %v, want no finding", value, found)
+			case fix != "" && (len(found) != 1 || !strings.Contains(found[0].Fix, fix)):
+				t.Errorf("%s: got %v, want one finding with %q", value, found, fix)
+			}
 		}
 	}
 }
