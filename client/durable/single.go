@@ -33,7 +33,7 @@ func (o Options) postAlone(ctx context.Context, w write) outcome {
 		c.header.Set("Producer-Id", w.writer)
 		c.header.Set("Producer-Epoch", "0")
 		c.header.Set("Producer-Seq", strconv.Itoa(w.seq))
-		// Stream-Seq must rise, so of two writers that began together only one makes its first write.
+		// Stream-Seq must rise, so only one of two writers that began together can write.
 		if w.seq == 0 {
 			c.header.Set("Stream-Seq", "0")
 		}

@@ -81,7 +81,6 @@ func TestGeneratedTypesAgreeWithRows(t *testing.T) {
 		db.sql("CREATE DOMAIN email AS citext; CREATE TABLE t (id int PRIMARY KEY" + columns + ", holes int[]); " +
 			"INSERT INTO t VALUES (1" + first + ", '{1,NULL}'), (2" + second + ", '{}'); INSERT INTO t VALUES (3)")
 		want := []string{
-			"9007199254740993 as number | null", "[9007199254740993] as readonly number[] | null",
 			"[1 <nil>] as readonly number[] | null",
 			"NaN as number | null", "[NaN] as readonly number[] | null",
 		}

@@ -96,10 +96,10 @@ function Fields({ row, project, labels }: Context & { row: IssueRow }) {
 }
 
 function Thread({ row: { id, comments, visit }, partial }: { row: IssueRow; partial: boolean }) {
-  const seen = comments.filter(({ author_id }) => author_id !== me).at(-1)?.created ?? 0
+  const seen = Number(comments.filter(({ author_id }) => author_id !== me).at(-1)?.created ?? 0)
   // biome-ignore lint/correctness/useExhaustiveDependencies: a rollback must not repeat the write
   useEffect(() => {
-    if (seen > (visit?.seen ?? 0)) client.mutate(markRead({ id: local.id(), issue: id, seen }))
+    if (seen > Number(visit?.seen ?? 0)) client.mutate(markRead({ id: local.id(), issue: id, seen }))
   }, [id, seen])
   return (
     <>
@@ -108,7 +108,8 @@ function Thread({ row: { id, comments, visit }, partial }: { row: IssueRow; part
       {comments.map((comment) => (
         <article key={comment.id}>
           <div className="controls">
-            <Avatar user={comment.author} /> <b>{comment.author?.name}</b> <small>{date.format(comment.created)}</small>
+            <Avatar user={comment.author} /> <b>{comment.author?.name}</b>{' '}
+            <small>{date.format(Number(comment.created))}</small>
           </div>
           <p>{comment.body}</p>
         </article>

@@ -96,7 +96,9 @@ const Row = memo(({ issue, selected }: { issue: IssuesRow; selected: boolean }) 
       </span>
     ))}
     <small className="replies" title="Comments">
-      {(issue.lastReply ?? 0) > (issue.visit?.seen ?? 0) && <span className="dot" role="img" aria-label="unread" />}
+      {Number(issue.lastReply ?? 0) > Number(issue.visit?.seen ?? 0) && (
+        <span className="dot" role="img" aria-label="unread" />
+      )}
       {issue.comments || ''}
     </small>
     <Avatar user={issue.assignee} />

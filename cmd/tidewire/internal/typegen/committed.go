@@ -60,7 +60,8 @@ func (t *typeModel) committedRecords(m server.DeclaredMutation) string {
 		}
 		var key []string
 		for _, i := range e.table.Key {
-			key = append(key, TypeOf(e.table.Columns[i].Type))
+			c := e.table.Columns[i]
+			key = append(key, t.wide.widen(TypeOf(c.Type), e.table.Name, c.Name))
 		}
 		id := strings.Join(key, ", ")
 		if len(key) > 1 {

@@ -31,6 +31,7 @@ type typeModel struct {
 	entities  map[string]*entityType
 	writes    map[string]write.Description
 	returning map[string][]sqltx.Column // by mutation
+	wide      wideColumns
 	// namespace is the name under which the module imports the package's types, if it uses any.
 	namespace string
 	// usesJSON is set once a type refers to [ormJSON].
@@ -85,12 +86,22 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 		}
 	}
 	foreignKeys := server.ForeignKeyReader(ctx, db)
+	t.wide = wideColumns{}
+	finder := &wideFinder{db: db, foreignKeys: foreignKeys, found: t.wide}
 	for _, e := range t.entities {
 		keys, err := foreignKeys(e.table.Name)
 		if err != nil {
 			return nil, err
 		}
 		e.addReferences(keys, generated)
+		if err := finder.addTable(ctx, e.table); err != nil {
+			return nil, err
+		}
+	}
+	for _, q := range t.Queries {
+		if err := finder.addQuery(ctx, q); err != nil {
+			return nil, err
+		}
 	}
 	return t, nil
 }
@@ -201,7 +212,7 @@ func (e *entityType) addReferences(keys []sqlinfo.ForeignKey, generated map[stri
 func (t *typeModel) fields(table *row.Table, columns []int, optimistic *entityType) (members []string) {
 	for _, i := range columns {
 		c := table.Columns[i]
-		typ := t.cellType(c.Type)
+		typ := t.wide.widen(t.cellType(c.Type), table.Name, c.Name)
 		if optimistic != nil && optimistic.temporary[c.Name] {
 			typ = orTemporary(typ)
 		}
@@ -268,6 +279,7 @@ func (t *typeModel) mutationInput(m server.DeclaredMutation, rules inputs.Rules)
 		typ := t.valueType(p.Type)
 		switch kind := p.Type.Kind; {
 		case e != nil:
+			typ = t.wide.widenInput(typ, p.Type, writtenTo(w.Values, w.Key, p.Name), e.table)
 			for column, temporary := range e.temporary {
 				if value, _ := w.Values[column].(string); temporary && (value == "$"+p.Name || value == "" && column == p.Name) {
 					typ = orTemporary(typ)
@@ -308,7 +320,8 @@ func (t *typeModel) mutationResult(m server.DeclaredMutation) string {
 		var members []string
 		for i, c := range columns {
 			if !slices.ContainsFunc(columns[i+1:], func(later row.Column) bool { return later.Name == c.Name }) {
-				members = append(members, "readonly "+t.field(c.Name, t.cellType(c.Type), t.mayOmit(m.Mutation, c.Name), !c.NotNull))
+				typ, optional := t.returnedType(m.Name, c), t.mayOmit(m.Mutation, c.Name)
+				members = append(members, "readonly "+t.field(c.Name, typ, optional, !c.NotNull))
 			}
 		}
 		rows = append(rows, objectOf(members))
@@ -340,7 +353,8 @@ func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Descript
 		isRequiredInput := slices.ContainsFunc(w.Params, func(p write.Param) bool { return !p.Optional && isText(value, "$"+p.Name) })
 		supplied := (isRequiredInput || isText(value, "$actor.id")) && !slices.Contains(w.InsertOnly, c.Name) && w.Increments[c.Name] == nil
 		if !supplied && !slices.Contains(e.table.Key, i) && !accesslint.AlwaysReturned(t.cfg, m, entity, c.Name, e.table) {
-			members[n] = "readonly " + t.field(c.Name, t.cellType(c.Type), true, !c.NotNull)
+			typ := t.wide.widen(t.cellType(c.Type), e.table.Name, c.Name)
+			members[n] = "readonly " + t.field(c.Name, typ, true, !c.NotNull)
 			restricted = true
 		}
 	}
@@ -348,6 +362,17 @@ func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Descript
 		return objectOf(members)
 	}
 	return e.name
+}
+
+// returnedType returns the type of a RETURNING column.
+func (t *typeModel) returnedType(mutation string, c row.Column) string {
+	typ := t.cellType(c.Type)
+	for _, stored := range t.returning[mutation] {
+		if stored.Name == c.Name {
+			typ = t.wide.widen(typ, stored.Table, stored.Origin)
+		}
+	}
+	return typ
 }
 
 // mayOmit reports whether some responses of a mutation lack a RETURNING column.

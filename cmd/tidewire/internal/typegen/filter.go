@@ -75,6 +75,9 @@ func (t *typeModel) filterField(entity string, c row.Column) string {
 		typ = orTemporary(typ)
 	}
 	e := t.entities[entity]
+	if e != nil {
+		typ = t.wide.widen(typ, e.table.Name, c.Name)
+	}
 	isKey := e != nil && slices.Contains(e.table.Key, e.table.Column(c.Name))
 	return t.field(c.Name, typ, false, !c.NotNull && !isKey)
 }

@@ -13,6 +13,8 @@ func (t *typeModel) includeFields(includes []*query.Nested) (members []string) {
 		typ := t.cellType(n.Type)
 		if q := n.Query; !n.Aggregate() {
 			typ = objectOf(append(t.fields(q.Table, q.Columns, t.optimistic(n.Entity)), t.includeFields(q.Nested)...))
+		} else if n.Kind != "count" {
+			typ = t.wide.widen(typ, q.Table.Name, q.Table.Columns[n.Column].Name)
 		}
 		if n.Kind == "many" {
 			typ = t.listOf(typ)

@@ -146,14 +146,20 @@ func (t *typeModel) itemType(steps []write.StepDescription, list write.Param, ru
 // stepValueType returns the type of a parameter, which allows for a temporary key if a step puts
 // the value into a column that may hold one.
 func (t *typeModel) stepValueType(steps []write.StepDescription, value string, p write.Param) string {
+	typ := t.valueType(p.Type)
 	for _, s := range steps {
+		input := strings.TrimPrefix(value, "$")
+		if slices.ContainsFunc(s.Params, func(own write.Param) bool { return own.Name == input }) {
+			columns := append(writtenTo(s.Values, s.Key, input), writtenTo(s.KeyValues, nil, input)...)
+			typ = t.wide.widenInput(typ, p.Type, columns, t.entities[s.Entity].table)
+		}
 		for column, temporary := range t.entities[s.Entity].temporary {
 			if temporary && (isText(s.Values[column], value) || isText(s.KeyValues[column], value)) {
 				return orTemporary(t.typeOf(p.Type))
 			}
 		}
 	}
-	return t.valueType(p.Type)
+	return typ
 }
 
 func isText(value any, text string) bool {
