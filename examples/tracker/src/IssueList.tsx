@@ -75,7 +75,7 @@ export function IssueList({ project, selected }: { project: ProjectsRow; selecte
           <Row key={issue.id} issue={issue} selected={issue.id === selected} />
         ))}
         {!page.rows.length && (
-          <p className="empty">{page.error?.message ?? (page.status === 'loading' ? waiting : 'No issues')}</p>
+          <p className="empty">{page.status === 'loading' ? waiting : (page.error?.message ?? 'No issues')}</p>
         )}
       </div>
       <p className="notice" role="status">
