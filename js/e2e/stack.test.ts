@@ -81,6 +81,7 @@ it('Prisma and Drizzle schemas work behind nginx, with a nested tenant claim, in
   for (const statement of ["ALTER DATABASE postgres SET timezone = 'Asia/Tokyo'", PRISMA, ...(await drizzle())])
     db.sql(statement)
   provideTokens()
+  vi.stubEnv('TZ', 'Europe/Berlin') // The server, the database and the browser are in three zones.
   vi.stubEnv('DATABASE_URL', `${db.url}&schema=public&connection_limit=5`)
   const { url } = await behindNginx(`${TRUSTED}
 postgres: {timestamps: utc}
@@ -125,6 +126,10 @@ mutations:
     db.sql(`UPDATE "${table}" SET title = 'stored in UTC' WHERE "dueAt" = '2026-07-01 13:00' AND "orgId" = 'acme'`)
     await expect.poll(shown).toEqual(['stored in UTC 9', 'seeded 8'])
     const [row] = await list.evaluate((list) => list.getSnapshot().rows)
+    // Summer time begins in New York between these two.
+    db.sql(`INSERT INTO "${table}" (id, "orgId", title, "dueAt", "updatedAt") VALUES
+      ('104', 'acme', 'winter', '2027-03-14 06:30', now()), ('105', 'acme', 'summer', '2027-03-14 07:30', now())`)
+    await expect.poll(shown).toEqual(['summer 3', 'winter 1', 'stored in UTC 9', 'seeded 8'])
     for (const time of [row?.createdAt, row?.updatedAt])
       expect(Math.abs(Date.parse(`${time}`) - Date.now())).toBeLessThan(600_000)
   }
