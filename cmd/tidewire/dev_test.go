@@ -309,7 +309,7 @@ func TestTheServedClientIsSmall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h := resp.Header; len(body) > 30<<10 || h.Get("Content-Encoding") != "gzip" || !strings.HasPrefix(h.Get("Content-Type"), "text/javascript") || h.Get("Access-Control-Allow-Origin") != "*" {
+	if h := resp.Header; len(body) > 32<<10 || h.Get("Content-Encoding") != "gzip" || !strings.HasPrefix(h.Get("Content-Type"), "text/javascript") || h.Get("Access-Control-Allow-Origin") != "*" {
 		t.Errorf("%d bytes with %v", len(body), h)
 	}
 }

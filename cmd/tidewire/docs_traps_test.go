@@ -36,6 +36,9 @@ var traps = map[string]string{
 	"Exceptions that you have declared": `
 entities: [{name: person, from: staff, visible: "TRUE", write: "TRUE"}]
 mutations: [{name: remove, entity: person, delete: true, guard: authenticated}]`,
+	"Every member may write": `
+entities: [{name: task, from: tasks, visible: project_id IN (SELECT id FROM projects WHERE owner_id = $actor.id)}]
+mutations: [{name: detach, entity: task, update: {parent_id: null}, guard: authenticated}]`,
 	"A guard can replace the write rule": `
 entities: [{name: person, from: staff, visible: "TRUE"}]
 mutations: [{name: remove, entity: person, delete: true, guard: actor.claims.role == "editor"}]`,

@@ -178,6 +178,9 @@ func createAll(files []newFile) error {
 }
 
 func reportPlan(w io.Writer, plan *scaffold.Plan) {
+	if zone := plan.UnknownZone(); zone != "" && !plan.UTC() {
+		reportLine(w, "review", "postgres.timestamps", "local means the time in "+zone+"; write utc if your application stores UTC")
+	}
 	if total := len(plan.Entities) + len(plan.Skipped); total > 0 {
 		fmt.Fprintf(w, "Using %d of %d tables.\n", len(plan.Entities), total)
 	}

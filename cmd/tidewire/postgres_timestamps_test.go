@@ -89,6 +89,6 @@ mutations:
 		_, body := tryMutation(t, s, name, "key-of-the-write-"+name, `{"at":`+date+`}`)
 		wantInText(t, body, advice)
 	}
-	// A value to store loses its offset, as in PostgreSQL.
-	applyMutation(t, s, "add", "key-of-the-insert", `{"id":1,"at":`+date+`}`)
+	_, body = tryMutation(t, s, "add", "key-of-the-insert", `{"id":1,"at":`+date+`}`)
+	wantInText(t, body, advice)
 }

@@ -66,6 +66,7 @@ func TestSQLiteComparesAndStoresInstants(t *testing.T) {
 				{"among", `{"all":[` + second + `,"2021-03-15T04:00:00Z"]}`, "2 4"},
 				{"same", `{"at":` + second + `}`, "2"},
 				{"day", `{"at":"2021-03-15T00:00:00.000Z"}`, "3 4"},
+				{"between", `{"from":"2021-03-15","to":"2021-03-15T04:00"}`, "3"},
 				{"past", `{}`, "1 2 3 4"},
 			} {
 				_, body := readQuery(t, b.node, c.query, c.input, `{}`)
@@ -82,12 +83,14 @@ func TestSQLiteComparesAndStoresInstants(t *testing.T) {
 			} {
 				wantInText(t, b.write(1, write[0], write[1]), "200 ")
 			}
+			wantInText(t, b.write(1, "add", `{"id":7,"at":"tomorrow"}`), "a time is expected")
+			wantInText(t, b.write(1, "add", `{"id":8,"at":"2021-07-02"}`), "200 ")
 			recent := fmt.Sprintf("BETWEEN %s AND %s", strings.Replace(stored("now"), "'now'", "'now', '-1 hour'", 1), strings.Replace(stored("now"), "'now'", "'now', '+1 hour'", 1))
 			// The application's own comparisons find each written row. A failed check fails the
 			// test.
-			b.sql("CREATE TABLE proof (rows CHECK (rows = '2 3 4 5 6')); INSERT INTO proof SELECT group_concat(id, ' ') FROM (SELECT id FROM events WHERE " +
+			b.sql("CREATE TABLE proof (rows CHECK (rows = '2 3 4 5 6 8')); INSERT INTO proof SELECT group_concat(id, ' ') FROM (SELECT id FROM events WHERE " +
 				"id = 2 AND day = '2000-01-01' OR id IN (1, 3, 4, 7) OR id = 5 AND created = " + stored("2021-07-01 10:00:00") +
-				" OR id = 6 AND (created IS NULL OR created " + recent + ") AND gone " + recent + " ORDER BY id)")
+				" OR id = 8 AND created = " + stored("2021-07-02") + " OR id = 6 AND (created IS NULL OR created " + recent + ") AND gone " + recent + " ORDER BY id)")
 		})
 	}
 }

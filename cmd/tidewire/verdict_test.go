@@ -14,7 +14,7 @@ import (
 
 const verdictSchema = `CREATE TABLE workspaces (id integer PRIMARY KEY);
 	CREATE TABLE members (id integer PRIMARY KEY, workspace_id integer REFERENCES workspaces, user_id text);
-	CREATE TABLE boards (id integer PRIMARY KEY, workspace_id integer REFERENCES workspaces, parent_id integer, owner text, shared boolean, pinned boolean);
+	CREATE TABLE boards (id integer PRIMARY KEY, workspace_id integer REFERENCES workspaces, parent_id integer, owner text, shared boolean, pinned boolean, api_key text);
 	CREATE TABLE notes (id integer PRIMARY KEY, parent_id integer);
 	CREATE VIEW all_notes AS SELECT id FROM notes`
 
@@ -101,6 +101,10 @@ var slips = []slip{
 	{
 		name: "probe of a hidden column", board: ownBoards + ", hide: [parent_id]", line: 5, says: []string{"HIDDEN_DATA_LEAK"},
 		more: "queries: [{name: q, entity: board, where: parent_id > $n, guard: authenticated}]",
+	},
+	{
+		name: "probe of a secret column", board: ownBoards, line: 5, says: []string{"boards.api_key", "HIDDEN_DATA_LEAK"}, inDatabase: true,
+		more: "queries: [{name: q, entity: board, where: api_key LIKE $p, guard: authenticated}]",
 	},
 	{
 		name: "filtered deny list", board: ownBoards, line: 5, says: []string{"DENY_LIST_FILTERED"},

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/claims"
 	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -310,8 +311,8 @@ func (p *param) check(v row.Value) (row.Value, error) {
 		return v, nil
 	}
 	err := declared(p.typ, v)
-	if err != nil && p.takesInstants {
-		if _, isInstant := zonedInstant(v); isInstant {
+	if err != nil && p.takesInstants && kind == row.Text {
+		if _, isTime := timeformat.ParseZoneless(v.Text()); isTime {
 			return v, nil
 		}
 	}

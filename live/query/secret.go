@@ -58,7 +58,7 @@ func (v Visibility) checkListed(entity string, t *row.Table, column string) erro
 	if len(v.Hide) > 0 {
 		owner += ", in place of hide"
 	}
-	return fmt.Errorf("%s.%s looks secret, so it is withheld; to send it to clients, write in %s: columns: [%s]",
+	return fmt.Errorf("%s.%s looks secret, so it is withheld; leave it out, or to send it to clients, write in %s: columns: [%s]",
 		t.Table, column, owner, strings.Join(append(v.Shown(t), column), ", "))
 }
 

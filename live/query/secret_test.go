@@ -28,7 +28,7 @@ func TestSecretColumnIsShownOnlyWhereItIsListed(t *testing.T) {
 		inc.By = "boss"
 		return query.Definition{Entity: "plain", Include: map[string]query.Include{"other": inc}}
 	}
-	const refused = `users.token looks secret, so it is withheld; to send it to clients, write in entity "plain": columns: [id, boss, token]`
+	const refused = `users.token looks secret, so it is withheld; leave it out, or to send it to clients, write in entity "plain": columns: [id, boss, token]`
 	for name, c := range map[string]struct {
 		def  query.Definition
 		want string // the columns of the query or of its include, or its error

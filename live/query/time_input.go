@@ -24,8 +24,8 @@ import (
 // timeInput belongs to a leaf whose argument may be an instant.
 type timeInput struct {
 	clock
-	// isZoneless means that the input is declared as a timestamp, which stands for UTC.
-	isZoneless bool
+	// takesZoneless means that a date, or a time with a T and without a zone, stands for UTC.
+	takesZoneless bool
 }
 
 // withInstants returns a comparison or an IN that also takes instants, if its column holds times.
@@ -71,11 +71,12 @@ func (c *compiler) isDeclaredTime(a arg) bool {
 }
 
 func (c *compiler) takeInstants(n *node) *node {
-	reader := timeformat.ReaderOf(*c.q.terms[n.col].Column)
+	column := *c.q.terms[n.col].Column
+	reader := timeformat.ReaderOf(column)
 	reader.Precision = time.Millisecond
 	n.timeInput = &timeInput{
-		clock:      clock{reader: reader, denies: c.denies},
-		isZoneless: c.q.Definition.Input[n.arg.param].Type == "timestamp",
+		clock:         clock{reader: reader, denies: c.denies},
+		takesZoneless: c.isDeclaredTime(n.arg) || timeformat.IsDeclared(column) && timeformat.Of(column) != timeformat.Date,
 	}
 	if i := slices.IndexFunc(c.q.params, func(p param) bool { return p.name == n.arg.param }); i >= 0 {
 		c.q.params[i].takesInstants = true
@@ -88,8 +89,8 @@ func (t *timeInput) instantOf(v row.Value) (_ time.Time, isInstant bool) {
 	switch {
 	case t == nil:
 		return time.Time{}, false
-	case t.isZoneless && v.Kind() == row.Text:
-		return timeformat.ParseInstant(v.Text() + "Z")
+	case t.takesZoneless && v.Kind() == row.Text && timeformat.OfValue(v) != timeformat.SQL:
+		return timeformat.ParseZoneless(v.Text()) // It reads an offset too.
 	}
 	return zonedInstant(v)
 }

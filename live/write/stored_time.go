@@ -50,26 +50,30 @@ func (r *run) present(ctx context.Context, column int, format string) (row.Value
 	return v, nil
 }
 
-// inStoredFormat converts an instant for a time column of SQLite, and returns all else as it is.
+// inStoredFormat converts a text for a time column of SQLite, and returns all else as it is.
 func (r *run) inStoredFormat(ctx context.Context, column int, raw json.RawMessage) (json.RawMessage, error) {
 	c := r.table.Columns[column]
-	if !isDynamic(c.Type) {
+	var text string
+	if !isDynamic(c.Type) || raw[0] != '"' || timeformat.Of(c) == timeformat.Auto || json.Unmarshal(raw, &text) != nil {
 		return raw, nil
 	}
-	at, isInstant := timeformat.InstantOfJSON(raw)
-	if !isInstant || timeformat.Of(c) == timeformat.Auto {
-		return raw, nil
-	}
-	format, err := r.storedFormat(ctx, column)
-	switch {
-	case err != nil:
+	stored, err := r.storedFormat(ctx, column)
+	if err != nil {
 		return nil, err
-	case format != "":
-		return timeformat.JSON(format, at)
-	case timeformat.IsDeclared(c):
-		return timeformat.JSON(timeformat.Of(c), at)
 	}
-	return raw, nil // Nothing gives the unit of this integer, so its type rejects the text.
+	at, isInstant := timeformat.ParseInstant(text)
+	switch {
+	case isInstant && stored != "":
+		return timeformat.JSON(stored, at)
+	case isInstant && timeformat.IsDeclared(c):
+		return timeformat.JSON(timeformat.Of(c), at)
+	case stored == "", stored == timeformat.OfValue(row.TextValue(text)), !timeformat.IsDeclared(c):
+		return raw, nil // It fits, or the column's type decides.
+	}
+	if at, isTime := timeformat.ParseZoneless(text); isTime {
+		return timeformat.JSON(stored, at)
+	}
+	return nil, invalid(r.w.name, fmt.Errorf("%s: a time is expected, such as 2027-01-31T12:00:00Z", c.Name))
 }
 
 // withClockDefaults adds to an insert the columns whose default has the wrong format.

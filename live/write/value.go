@@ -65,7 +65,7 @@ func isTagged(raw json.RawMessage, tags ...string) bool {
 func scalarOf(t row.Type, raw json.RawMessage) (row.Value, error) {
 	v, err := query.ParseValue(t, raw)
 	var at time.Time
-	if err == nil || t.Kind != row.Timestamp && t.Kind != row.TimestampTZ || at.UnmarshalJSON(raw) != nil {
+	if err == nil || t.Kind != row.TimestampTZ || at.UnmarshalJSON(raw) != nil {
 		return v, err
 	}
 	return row.ParseText(t, timeText(t, at.Round(time.Microsecond)))

@@ -19,6 +19,12 @@ func ParseInstant(text string) (_ time.Time, isInstant bool) {
 	return at, err == nil
 }
 
+// ParseZoneless reads a date, or a time without a zone, as UTC.
+func ParseZoneless(text string) (_ time.Time, isTime bool) {
+	millis, isTime := ofText(text)
+	return time.UnixMilli(int64(millis)), isTime
+}
+
 // InstantOfJSON is [ParseInstant] for a JSON value.
 func InstantOfJSON(raw json.RawMessage) (_ time.Time, isInstant bool) {
 	var text string

@@ -238,6 +238,9 @@ func (p *Plan) UTC() bool {
 // UnknownZone returns the database's time zone, if a timestamp column may hold either its times or
 // those of UTC.
 func (p *Plan) UnknownZone() string {
+	if p.db == nil {
+		return ""
+	}
 	for _, t := range p.db.Tables {
 		for i := 0; t.Def != nil && i < len(t.Def.Columns); i++ {
 			if zone := t.Def.Columns[i].UnknownZone; zone != "" {
