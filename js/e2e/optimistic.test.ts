@@ -1,7 +1,15 @@
 // Generated optimistic updates and batches, against the real server.
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
-import { type AnyRow, type Client, defineMutation, type MutationRef, paginate, type QueryRef } from '../src/index.js'
+import {
+  type AnyRow,
+  basedOn,
+  type Client,
+  defineMutation,
+  type MutationRef,
+  paginate,
+  type QueryRef,
+} from '../src/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
 import type { RunningTestServer } from '../src/testing/node.js'
 import { register } from '../src/write/registry.js'
@@ -145,6 +153,18 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
     ['the outbox', {}],
     ['a client with batchWrites', null],
   ])('%s', (_, options) => {
+    it.each([true, false])('compares the row that a write is based on (held: %s)', async (isHeld) => {
+      const client = open(options)
+      await app.sql("UPDATE tickets SET title = 'theirs' WHERE id = 'a'")
+      const titles = isHeld ? await watch(client, api.tickets(), 'title') : undefined
+      await until(() => titles?.at(-1)?.includes('theirs') ?? true)
+      const edit = (id: string, title: string) => basedOn({ id, title }, api.rename({ id, title: 'mine' }))
+      await expect(client.mutate(edit('a', 'A')).accepted).rejects.toMatchObject({ code: 'CONFLICT' })
+      await client.mutate(edit('b', 'B'))
+      const stored = await app.sql('SELECT title FROM tickets ORDER BY id')
+      expect(stored).toMatchObject([{ title: 'theirs' }, { title: 'mine' }])
+    })
+
     it.each<[string, MutationOptions<AnyRow, unknown>]>([
       ['no options', {}],
       ['an optimistic update', { local: (tx, { id, title }) => tx.update('ticket', id as string, { title }) }],

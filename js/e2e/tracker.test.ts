@@ -179,6 +179,49 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     await shows(support, 'nav a, .issues a, article').toEqual(['Website'])
   })
 
+  /** Opens an issue, and returns its description's field and a reader of the stored text. */
+  async function describing(name: string, id: string) {
+    const page = await signIn(name)
+    await page.click(`.issues a[href$="/${id}"]`)
+    const sql = `SELECT body FROM issues WHERE id = '${id}'`
+    const [program, ...args] = postgres
+      ? ['psql', '-XAt', postgres.url, '-c']
+      : ['sqlite3', '-cmd', '.timeout 9000', 'tracker.db']
+    const read = () => execFileSync(program, [...args, sql], { cwd: root, encoding: 'utf8' }).trim()
+    return { page, field: page.getByLabel('Description'), stored: () => expect.poll(read, PATIENT) }
+  }
+
+  it("keeps a colleague's text that arrives while the user types", async () => {
+    const [mine, theirs] = [await describing('lead', '99993'), await describing('developer', '99993')]
+    await mine.field.fill('Mine')
+    await theirs.field.fill('Theirs')
+    await theirs.field.blur()
+    await theirs.stored().toBe('Theirs')
+    // The priority arrives after the text, and shows that the first page has both.
+    for (const priority of ['Low', 'Urgent']) {
+      await theirs.page.getByLabel('Priority', { exact: true }).selectOption(priority)
+      await shows(mine.page, 'aside [aria-label=Priority] :checked').toEqual([priority])
+    }
+    await mine.field.blur()
+    await shows(mine.page, 'footer p').toEqual([expect.stringContaining('A change was rejected')])
+    await mine.stored().toBe('Theirs')
+    await mine.page.getByRole('button', { name: 'Try again' }).click()
+    await mine.stored().toBe('Mine')
+  })
+
+  it('saves a draft whose field has the cursor when the user reloads or goes back', async () => {
+    const { page, field, stored } = await describing('lead', '99993')
+    await field.fill('Before a reload')
+    await shows(page, 'footer').toEqual(['Connected · 1 unsaved'])
+    await page.reload()
+    await stored().toBe('Before a reload')
+    await expect.poll(() => field.inputValue(), PATIENT).toBe('Before a reload')
+    await field.fill('Before going back')
+    await page.goBack()
+    await stored().toBe('Before going back')
+    await shows(page, 'footer').toEqual(['Connected · nothing to save'])
+  })
+
   it('adds and removes labels offline, on an issue that was not opened before', async () => {
     const [page, other] = [await signIn('lead'), await signIn('lead')]
     const issue = '.issues a[href$="/99993"]'

@@ -280,6 +280,32 @@ async function shareAndRevoke(ann: Page, errors: string[]): Promise<void> {
   await guest.context().close()
 }
 
+it('offline, keeps a question and says that it cannot sign out', { timeout: SLOW }, async () => {
+  const errors: string[] = []
+  const page = await signUp('Cy', errors)
+  await enter(page, 'Workspace name', 'Solo')
+  await enter(page, 'New conversation', 'Ideas')
+  await page.waitForURL('**/c/*')
+  await page.getByLabel('Message').waitFor()
+  const conversation = page.url()
+  await page.context().setOffline(true)
+  await press(page, 'Sign out')
+  await shows(page, '.sidebar [role=alert]').toEqual([expect.stringContaining('still signed in')])
+  await ask(page, 'What is next?')
+  await page.goto('about:blank')
+  await page.context().setOffline(false)
+  await page.goto(conversation)
+  await expect.poll(() => page.getByLabel('Message').inputValue()).toBe('What is next?')
+
+  await press(page, 'Ask assistant')
+  await shows(page, REPLY).toHaveLength(1)
+  await expect.poll(() => page.evaluate(() => JSON.stringify(localStorage))).not.toContain('is next')
+  await press(page, 'Sign out')
+  await page.waitForURL('**/sign-in')
+  expect(errors).toEqual([])
+  await page.context().close()
+})
+
 it('one membership governs rows, typing, replies and the note', { timeout: SLOW }, async () => {
   onTestFailed(() => console.error(output))
   const errors: string[] = []

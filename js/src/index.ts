@@ -52,6 +52,7 @@ export { type DocumentDefinition, defineDocument, defineStream, type StreamDefin
 export type { ListenOptions, Observable } from './held/observable.js'
 export type { LocalOption } from './link.js'
 export {
+  basedOn,
   defineMutation,
   type ExtensibleMutation,
   type MutationDefinition,

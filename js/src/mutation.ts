@@ -1,5 +1,6 @@
 import type { LinkedClient } from './client.js'
 import type { FieldError } from './error.js'
+import { orm } from './held/orm.js'
 import { writeDirectly } from './write/direct.js'
 import { type AnyEntities, type EntityTx, entityTx } from './write/entity-tx.js'
 import { validate } from './write/input.js'
@@ -24,6 +25,16 @@ export interface MutationRef<Result = unknown> {
   /** How it is written without `tidewire/local`: pages that write nothing do not load that. */
   readonly _write: (client: LinkedClient, write: MutationRef) => Writing
   readonly _options: MutationOptions<unknown, unknown>
+  /** The row of {@link basedOn}, as the server has sent it. */
+  readonly _basis?: Columns | undefined
+}
+
+/**
+ * Returns the same write, as an edit of an earlier state of its row. A form passes the row that the
+ * user began to edit, so that `conflict` also detects changes that arrived while the user typed.
+ */
+export function basedOn<Result>(row: object, write: MutationRef<Result>): MutationRef<Result> {
+  return { ...write, _basis: (orm._origin?.(row) ?? row) as Columns }
 }
 
 /** A mutation. Called with the input, it gives a write for `client.mutate`. */
@@ -35,7 +46,7 @@ export interface MutationDefinition<Input = never, Result = unknown> {
 
 /** Options that an application adds to a mutation. */
 export type MutationExtension<Input, Result, Entities = AnyEntities> = SendOptions<Input, Result> &
-  Omit<CommonOptions<Input>, 'local' | 'write' | 'steps' | 'input' | '_extends' | '_names'> & {
+  Omit<CommonOptions<Input>, 'local' | 'write' | 'steps' | 'input' | '_extends' | '_names' | '_basis'> & {
     /** An optimistic update. It runs after the generated one, if there is one. */
     readonly local?: ((tx: EntityTx<Entities>, input: Input) => void) | undefined
   }
@@ -79,8 +90,8 @@ export function defineMutation<Input, Result, Entities>(
 ): ValidatingMutation<Input, Result, Entities> {
   if (options.once && !options.send) throw new TypeError(`tidewire: mutation "${mutation}" has once, but no send`)
   register({ mutation, options: options as AnyOptions })
-  const _write: MutationRef['_write'] = (client, { input }) =>
-    writeDirectly(client, mutation, input, options as AnyOptions)
+  const _write: MutationRef['_write'] = (client, { input, _basis }) =>
+    writeDirectly(client, mutation, input, (_basis ? { ...options, _basis } : options) as AnyOptions)
   const extend = ({ local, ...more }: MutationExtension<Input, Result, never>) =>
     defineMutation(mutation, {
       ...options,

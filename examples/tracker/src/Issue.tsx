@@ -43,7 +43,7 @@ function Fields({ row, project, labels }: Context & { row: IssueRow }) {
   const edit = (change: Partial<Parameters<typeof editIssue>[0]>) => client.mutate(editIssue({ ...change, id: row.id }))
   return (
     <>
-      <Editable label="Title" value={row.title} onSave={(title) => title && edit({ title })} />
+      <Editable label="Title" row={row} column="title" />
       <div className="controls">
         <select
           aria-label="Assignee"
@@ -90,7 +90,7 @@ function Fields({ row, project, labels }: Context & { row: IssueRow }) {
           )
         })}
       </div>
-      <Editable label="Description" value={row.body} onSave={(body) => edit({ body })} />
+      <Editable label="Description" row={row} column="body" />
     </>
   )
 }

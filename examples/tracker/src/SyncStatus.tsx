@@ -1,12 +1,13 @@
 import { useConnection, useOutbox } from 'tidewire/react'
+import { useDraft } from './draft'
 
 export function SyncStatus() {
   const { status } = useConnection()
   const { pending, failed } = useOutbox()
+  const unsaved = pending.length + (useDraft() ? 1 : 0)
   return (
     <footer aria-live="polite">
-      {status === 'connected' ? 'Connected' : 'Offline'} ·{' '}
-      {pending.length ? `${pending.length} unsaved` : 'nothing to save'}
+      {status === 'connected' ? 'Connected' : 'Offline'} · {unsaved ? `${unsaved} unsaved` : 'nothing to save'}
       {failed.map(({ key, error, retry, discard }) => (
         <p key={key} className="controls">
           A change was rejected: {error.message}

@@ -1,6 +1,7 @@
 import { StrictMode, useSyncExternalStore } from 'react'
 import { createRoot } from 'react-dom/client'
 import { useLiveQuery } from 'tidewire/react'
+import { saveDraft } from './draft'
 import { Issue } from './Issue'
 import { IssueList } from './IssueList'
 import { Sidebar } from './Sidebar'
@@ -47,5 +48,8 @@ function SignIn() {
     </main>
   )
 }
+
+// An earlier page may have closed while its user was typing.
+saveDraft()
 
 createRoot(document.getElementById('app') as Element).render(<StrictMode>{me ? <App /> : <SignIn />}</StrictMode>)

@@ -1,4 +1,5 @@
-import { type CSSProperties, useState } from 'react'
+import { type CSSProperties, useEffect, useState } from 'react'
+import { type Draft, saveDraft, setDraft, useDraft } from './draft'
 import type { UserRecord } from './tidewire.gen'
 
 export const PRIORITIES = ['Low', 'Normal', 'High', 'Urgent']
@@ -44,20 +45,23 @@ export function Create({ label, onCreate }: { label: string; onCreate: (text: st
   )
 }
 
-/** Text that follows the server until the user types, and is saved when it loses focus. */
-export function Editable({ label, value, onSave }: { label: string; value: string; onSave: (text: string) => void }) {
-  const [draft, setDraft] = useState<string>()
+type EditableProps = Omit<Draft, 'text'> & { label: string }
+
+/** Text that follows the server until the user types, and is saved when the user leaves it. */
+export function Editable({ label, row, column }: EditableProps) {
+  const draft = useDraft()
+  const own = draft?.row.id === row.id && draft.column === column ? draft : undefined
+  // React reports no blur when it removes the field, as when the user goes back.
+  useEffect(() => saveDraft, [])
+  const { id, title, body } = own?.row ?? row
   return (
     <textarea
       name={label}
       aria-label={label}
       placeholder={label}
-      value={draft ?? value}
-      onChange={({ target }) => setDraft(target.value)}
-      onBlur={() => {
-        if (draft !== undefined && draft !== value) onSave(draft.trim())
-        setDraft(undefined)
-      }}
+      value={own?.text ?? row[column]}
+      onChange={({ target }) => setDraft({ row: { id, title, body }, column, text: target.value })}
+      onBlur={saveDraft}
     />
   )
 }

@@ -2,16 +2,18 @@ import { useRef, useState } from 'react'
 import { local } from 'tidewire/local'
 import { useMutation, useOutbox } from 'tidewire/react'
 import { sendMessage } from '@/tidewire.gen'
+import { useDraft } from './draft'
 import type { Chat } from './Reply'
 
 interface Props {
+  readonly user: string
   readonly conversation: string
   readonly chat: Chat
   readonly onTyping: (typing: boolean) => void
 }
 
-export function Composer({ conversation, chat, onTyping }: Props) {
-  const [draft, setDraft] = useState('')
+export function Composer({ user, conversation, chat, onTyping }: Props) {
+  const { draft, setDraft, keepWhile } = useDraft(user, conversation)
   const [file, setFile] = useState<File>()
   const picker = useRef<HTMLInputElement>(null)
   const send = useMutation(sendMessage)
@@ -26,10 +28,8 @@ export function Composer({ conversation, chat, onTyping }: Props) {
   async function ask() {
     edit('')
     setFile(undefined)
-    if (await chat.sendMessage({ text: body, files: file && [file] })) return
-    // A question does not wait in the outbox, so one that has failed returns to the field.
-    setDraft((typed) => typed || body)
-    setFile((chosen) => chosen ?? file)
+    const isSent = await keepWhile(body, chat.sendMessage({ text: body, files: file && [file] }))
+    if (!isSent) setFile((chosen) => chosen ?? file)
   }
 
   return (

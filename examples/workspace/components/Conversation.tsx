@@ -58,7 +58,9 @@ export function Conversation({ id, me, initial }: Props) {
         <output className="typing">
           {typing.length > 0 && `${typing.join(', ')} ${typing.length === 1 ? 'is' : 'are'} typing…`}
         </output>
-        {!me.isGuest && <Composer conversation={id} chat={chat} onTyping={(typing) => setState({ typing })} />}
+        {!me.isGuest && (
+          <Composer user={me.id} conversation={id} chat={chat} onTyping={(typing) => setState({ typing })} />
+        )}
       </section>
       <Note conversation={id} me={me} />
     </main>

@@ -68,11 +68,27 @@ function Workspace({ id, name, conversations }: WorkspacesRow) {
   )
 }
 
-async function signOut() {
-  await saveDocuments()
-  await authClient.signOut()
-  client.signOut()
-  location.assign('/sign-in')
+function SignOut() {
+  const [hasFailed, setFailed] = useState(false)
+
+  async function signOut() {
+    setFailed(false)
+    await saveDocuments()
+    // Only the server can end the session, because a page cannot remove its cookie.
+    const { error } = await authClient.signOut().catch((error: unknown) => ({ error }))
+    if (error) return setFailed(true)
+    client.signOut()
+    location.assign('/sign-in')
+  }
+
+  return (
+    <>
+      <button type="button" className="plain" onClick={signOut}>
+        Sign out
+      </button>
+      {hasFailed && <p role="alert">You are still signed in. Signing out needs a connection.</p>}
+    </>
+  )
 }
 
 export function Sidebar({ me, initial }: { me: User; initial: InitialRows }) {
@@ -108,9 +124,7 @@ export function Sidebar({ me, initial }: { me: User; initial: InitialRows }) {
       <footer>
         <Avatar name={me.name} />
         <span>{me.name}</span>
-        <button type="button" className="plain" onClick={signOut}>
-          Sign out
-        </button>
+        <SignOut />
       </footer>
     </aside>
   )

@@ -1,3 +1,4 @@
+import { canonical } from '../query/checksum.js'
 import { idOf } from '../query/included.js'
 import { comparedColumns, pick } from '../write/conflict.js'
 import { nameOf, parseName, renamed } from '../write/keys.js'
@@ -24,11 +25,19 @@ export class Conflicts {
   _baseline(options: AnyOptions, { _touched, _write }: Update): Columns | undefined {
     const [[name = '', touch] = []] = _touched
     const shown = touch?._before
-    const { conflict, write, _extends } = options
+    const { conflict, write, _extends, _basis } = options
+    if (conflict && write && _basis && !touch) {
+      // No query holds the record, as when a draft is saved after a reload.
+      const values = this.#predictUnseen(_write, nameOf(write.of, idOf(write.key, _write.input as Columns)))
+      const changed = Object.keys(values).filter((column) => values[column] !== undefined)
+      return pick(_basis, comparedColumns(options, changed))
+    }
     // An added `local` function may change other records than the one that the server compares.
     const own = (_extends || _touched.size > 1) && write && nameOf(write.of, idOf(write.key, _write.input as Columns))
     if (!conflict || !shown || (own ? own !== name : _touched.size > 1)) return undefined
     const beneath = (column: string) => {
+      const hasChanged = _basis && column in _basis && canonical(_basis[column]) !== canonical(shown[column])
+      if (hasChanged) return _basis[column]
       for (const { _write, _touched } of this.#overlay._pendingOn(name)) {
         const before = { ..._touched.get(name)?._before, ...(_write.needs?.[0] === name && _write.before) }
         if (column in before) return before[column]
@@ -69,7 +78,7 @@ export class Conflicts {
   }
 
   /** The values that a write sets in a record which no query holds, as after a reload. */
-  #predictUnseen(write: Write, name: string): Columns {
+  #predictUnseen(write: Update['_write'], name: string): Columns {
     const row = {}
     const update: Tx['update'] = (of, id, change) => {
       if (nameOf(of, id) === name && typeof change === 'object') Object.assign(row, change)

@@ -137,7 +137,8 @@ class LocalClient implements Local {
 
   _mutate(write: MutationRef): Writing {
     this.#definitions._learn(write)
-    return this.#write(write.mutation, write.input, write._options)
+    const { mutation, input, _options, _basis } = write
+    return this.#write(mutation, input, _basis ? { ..._options, _basis } : _options)
   }
 
   _undo(): Promise<boolean> {

@@ -48,6 +48,7 @@ export class Seen {
     let row: Columns | undefined
     const update: Tx['update'] = (of, id, change) => {
       row = this.#get(of, id)
+      if (options._basis) row = { ...row, ...options._basis }
       const name = nameOf(of, id)
       changes.set(name, { ...changes.get(name), ...(typeof change === 'function' ? change(row as never) : change) })
     }

@@ -86,6 +86,8 @@ export interface CommonOptions<Input> {
   readonly steps?: readonly DeclaredStep[] | undefined
   /** The limits, defaults and aliases that the server has declared for the input. */
   readonly input?: readonly InputRule[] | undefined
+  /** For one write: the row that the user began to edit, which is compared for `conflict`. */
+  readonly _basis?: Readonly<Record<string, unknown>> | undefined
   /** What happens when somebody else has changed the same columns meanwhile. */
   readonly conflict?: Conflict<Input> | undefined
   /**
