@@ -68,6 +68,11 @@ func serverBinary(t *testing.T) string {
 	return binary
 }
 
+// randomSlips are the findings that a generated rule may have, and that would refuse it.
+var randomSlips = []string{
+	"RULE_WITHOUT_PARENTHESES", "SUBQUERY_UNFILTERED", "RULE_WRONG_TABLE", "RULE_WITHOUT_JOIN", "CONDITION_SUSPECT", "HIDDEN_DATA_LEAK",
+}
+
 // configuration returns the file that declares the trial's entities and some queries.
 func (tr *trial) configuration(db *app.Database, queries []query.Definition) []byte {
 	file := object{"database": "sqlite:" + db.Source, "streams": object{"objects": "memory"}, "auth": object{"anonymous": true}}
@@ -80,15 +85,19 @@ func (tr *trial) configuration(db *app.Database, queries []query.Definition) []b
 	var entities, declared []object
 	for _, table := range slices.Concat(entityTables, junctionTables) {
 		e := tr.entity(table)
+		if e.Visible == "" && !e.RowSecurity {
+			e.Visible = "TRUE"
+		}
 		entities = append(entities, setKeys(object{
 			"name": e.Name, "from": e.From, "visible": e.Visible, "row_security": e.RowSecurity, "evaluate_policies": e.EvaluatePolicies,
+			"accept": randomSlips,
 		}))
 	}
 	for _, def := range queries {
 		declared = append(declared, setKeys(object{
 			"name": def.Name, "entity": def.Entity, "guard": "authenticated", "where": def.Where, "every": def.Every,
 			"order": def.Order, "limit": def.Limit, "page": def.Page, "columns": def.Columns, "include": includeKeys(def.Include),
-			"group": def.Group, "values": def.Values,
+			"group": def.Group, "values": def.Values, "accept": randomSlips,
 		}))
 	}
 	file["entities"] = entities

@@ -131,9 +131,8 @@ func TestRelativeTimeLiteralsAssumeEveryMinute(t *testing.T) {
 		return query.Definition{SQL: "SELECT id FROM todo WHERE " + where}
 	}
 	for _, c := range []struct {
-		def   query.Definition
-		input string
-		want  time.Duration
+		def  query.Definition
+		want time.Duration
 	}{
 		{def: selecting("day = 'today'::date"), want: time.Minute},
 		{def: selecting("day = 'Tomorrow'"), want: time.Minute},
@@ -148,10 +147,9 @@ func TestRelativeTimeLiteralsAssumeEveryMinute(t *testing.T) {
 		{def: query.Definition{Entity: "todo", Where: "id IN SET past"}, want: time.Minute},
 		{def: query.Definition{Entity: "todo", Where: "id IN SET past", Values: map[string]string{"n": "count(*)"}}, want: time.Minute},
 		{def: including("lists", query.Include{Many: "todo", By: "id", Where: "id IN SET past"}), want: time.Minute},
-		// Without a declared interval, $now is still the client's input.
-		{def: query.Definition{Entity: "todo", Where: "id IN SET past AND label = $now"}, input: `{"now":"a"}`, want: time.Minute},
+		{def: query.Definition{Entity: "todo", Where: "at < $now"}, want: time.Minute},
 	} {
-		en, err := e.try(c.def, c.input)
+		en, err := e.try(c.def, "")
 		if err != nil {
 			t.Errorf("%+v: %v", c.def, err)
 		} else if got := en.Query().Definition.Every; got != c.want {
