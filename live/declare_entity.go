@@ -93,6 +93,12 @@ func (en Entity) expectation() rlsplan.Expectation {
 	return rlsplan.Enabled
 }
 
+// isClosed reports whether the entity's own rules allow no read and no write, as init writes them.
+func (en Entity) isClosed() bool {
+	isFalse := func(rule string) bool { return strings.EqualFold(strings.TrimSpace(rule), "false") }
+	return isFalse(en.Visible) && (en.Insert == "" || isFalse(en.Insert))
+}
+
 // hasRule reports whether the entity itself says which rows it shows.
 func (en Entity) hasRule() bool { return strings.TrimSpace(en.Visible) != "" || en.Policy != nil }
 

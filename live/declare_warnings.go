@@ -170,7 +170,7 @@ func (d *declarations) newDeclarationCheck(ctx context.Context, db *survey.Datab
 
 func (c *declarationCheck) run() []RowSecurityWarning {
 	for _, entity := range c.entities {
-		if !entity.Unfiltered && entity.ImportedPolicies == "" {
+		if !entity.Unfiltered && entity.ImportedPolicies == "" && !entity.isClosed() {
 			c.attempt("entity", entity.Name, func() { c.checkEntity(entity) })
 		}
 	}

@@ -200,11 +200,6 @@ func TestDoctorReportsChangedPolicies(t *testing.T) {
 		}
 		wantInText(t, mustRun(t, "doctor", "-c", config), "unchanged since the import")
 		db.sql(change)
-		out, _, err := tw(t, nil, "doctor", "-c", config)
-		wantInText(t, out, "has changed since the import")
-		// The entity of a table that had no policies would now bypass them.
-		if isBypassed := strings.Contains(change, "TABLE other"); (err != nil) != isBypassed {
-			t.Errorf("doctor after %s: %v", change, err)
-		}
+		wantInText(t, mustRun(t, "doctor", "-c", config), "has changed since the import")
 	}
 }

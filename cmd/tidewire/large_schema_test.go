@@ -169,7 +169,7 @@ func TestTimeLimitIsNoOutage(t *testing.T) {
 }
 
 // largeProject writes the configuration of a large schema, which is reached through a proxy with
-// some hooks. Its first query gets the finding [lastFinding].
+// some hooks. Its first mutation gets the finding [lastFinding].
 func largeProject(t *testing.T, tables int, hooks func() testenv.Hooks) (config string) {
 	t.Helper()
 	database := testenv.NewServer(t, "max_locks_per_transaction=256").URL
@@ -178,15 +178,15 @@ func largeProject(t *testing.T, tables int, hooks func() testenv.Hooks) (config 
 		database = testenv.NewProxy(t, database, testenv.ProxyOptions{Watch: hooks}).URL
 	}
 	config, _ = initProject(t, append(roleFlags, "--database", database)...)
-	mistaken := "queries:\n  - {name: matching, entity: org, guard: *guard, where: id IN (SELECT user_id FROM VISIBLE member)}\n"
-	if err := os.WriteFile(config, []byte(strings.Replace(fileText(config), "queries:\n", mistaken, 1)), 0o600); err != nil {
+	mistaken := "mutations:\n  - {name: copy, entity: org, guard: *guard, update: {name: Copy of $name}}\n"
+	if err := os.WriteFile(config, []byte(strings.Replace(fileText(config), "mutations:\n", mistaken, 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return config
 }
 
 // lastFinding is in the log of a [largeProject] once the server has checked the database.
-const lastFinding = "code=RULE_WRONG_TABLE"
+const lastFinding = "code=MUTATION_RISK subject=copy"
 
 // hasChecked reports whether the debug log of a [largeProject] shows the end of all checks.
 func hasChecked(log string) bool {

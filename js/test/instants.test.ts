@@ -18,3 +18,8 @@ it.each([
   expect(match(where, params, { created })).toBeUndefined()
   expect(guessMatch({ where, params }, { created })).toBe(matches)
 })
+
+it('two times of one form are compared exactly', () => {
+  expect(match(where, { from: '2021-03-14T05:00:00.000Z' }, { created: '2021-03-14T05:00:00.001Z' })).toBe(true)
+  expect(match(where, { from: '2021-03-14T05:00:00+01:00' }, { created: '2021-03-14T04:30:00+00:00' })).toBeUndefined()
+})

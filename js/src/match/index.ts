@@ -105,6 +105,12 @@ export class UndecidedError extends Error {
 export const isZoned = (value: unknown): boolean =>
   typeof value === 'string' && /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(value)
 
+/** Whether two times differ only in their digits before the zone, so that they compare as texts. */
+function isSameForm(a: unknown, b: unknown): boolean {
+  const formOf = (time: unknown) => String(time).replace(/^[^T]+T[\d:.]+/, (digits) => digits.replace(/\d/g, '0'))
+  return formOf(a) === formOf(b)
+}
+
 type Members = Readonly<Record<string, unknown>>
 
 /** Whether a row meets a condition under the given parameters. */
@@ -136,7 +142,7 @@ export function match(predicate: Predicate, params: Members, row: Members): Trut
     function compared(is: (order: number) => boolean, json = argument, origin = originOf(node)): Truth {
       if (cell === null || json === null) return null
       // Only the server knows which columns of SQLite hold times, and so compare as instants.
-      if (sqlite && other === undefined && origin === 'param' && cell !== json && isZoned(json)) return
+      if (sqlite && other === undefined && origin === 'param' && isZoned(json) && !isSameForm(cell, json)) return
       const type = typeOf(column)
       const [x, y] = [read(column), other === undefined ? valueOf(engine, type, json, origin) : read(other)]
       return x && y && is(compare(x, y, type?.collation))

@@ -53,6 +53,7 @@ func TestMarksSayNothingOfColumnsThatTheUserCannotRead(t *testing.T) {
 				CREATE TABLE edits (id serial PRIMARY KEY, page integer NOT NULL REFERENCES projects, data bytea)`)
 			c.entity.Name = "project"
 			c.entity.From = "projects"
+			c.entity.Unfiltered = !c.entity.RowSecurity
 			opts := tidewire.Options{RowSecurity: tidewire.RowSecurity{Role: "reader", AnonymousRole: "reader"}}
 			n := startWith(t, db.Open(app.OpenOptions{}), opts, func(n *tidewire.Node) {
 				row := &tidewire.RowGuard{Entity: "project"}

@@ -214,7 +214,7 @@ func libraryUnder(t *testing.T, rule string) (*database, *server) {
 		decl.queries = append(decl.queries, w.query)
 	}
 	if rule == handWritten {
-		return d, d.serveThenSecure(decl, "docs")
+		return d, d.serveThenSecure(decl, "docs", "members")
 	}
 	s := d.serve(decl)
 	if plan := s.plan("docs").Plan; plan != rule {
