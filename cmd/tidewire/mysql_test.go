@@ -188,7 +188,7 @@ func TestMySQLRunsTheFixesOfDoctor(t *testing.T) {
 		"CREATE TABLE bans (email varchar(100) PRIMARY KEY)")
 	_, address := db.newUser("SELECT")
 	yaml := "database: " + address + `
-entities: [{name: note, from: notes, visible: $actor.email NOT IN (SELECT email FROM bans), writable: [url]}]
+entities: [{name: note, from: notes, visible: $actor.email NOT IN (SELECT email FROM bans), write: "TRUE", writable: [url]}]
 queries:
   - {name: newest, entity: note, where: '"group" = $group', order: at DESC, limit: 20, guard: public}
   - {name: linking, entity: note, where: url = $url, guard: public}
