@@ -410,7 +410,8 @@ it('a copy stays out of a row that replaces its own while the pattern is edited'
   const { id, tab } = await begin()
   await whileStopped(tab, () => {
     database.sql(replacing(id, 2, ''))
-    writeFileSync(server.file('tidewire.yaml'), configWith('').replace('page.{id}', 'pag{rest}.{id}'))
+    const edited = configWith('accept: DOCUMENT_SHARED').replace('page.{id}', 'pag{rest}.{id}')
+    writeFileSync(server.file('tidewire.yaml'), edited)
   })
   await has(tab, { status: 'saved' })
   expect(table(id)).toBe('')

@@ -41,10 +41,12 @@ describe('the package', () => {
   })
 
   it('leaves it to the application whether predictions are checked', () => {
-    const entry = new URL('../dist/local/index.js', import.meta.url)
-    const code = readFileSync(entry, 'utf8')
-    const chunks = Array.from(code.matchAll(/ from "(\.[^"]+)"/g), ([, path = '']) => readFileSync(new URL(path, entry), 'utf8'))
-    expect([code, ...chunks].some((text) => text.includes('process.env.NODE_ENV'))).toBe(true)
+    const leavesIt = (file: URL): boolean => {
+      const code = readFileSync(file, 'utf8')
+      const imported = Array.from(code.matchAll(/ from "(\.[^"]+)"/g), ([, path = '']) => new URL(path, file))
+      return code.includes('process.env.NODE_ENV') || imported.some(leavesIt)
+    }
+    expect(leavesIt(new URL('../dist/local/index.js', import.meta.url))).toBe(true)
   })
 
   // Shows S45.

@@ -156,7 +156,7 @@ func TestDeclaredWritesConvertOrdinaryValues(t *testing.T) {
 			db.exec(`CREATE DOMAIN document AS jsonb`)
 			cases = [][3]string{
 				{"timestamptz", `"2026-01-02T03:04:05.123456789+02:00"`, `'2026-01-02T03:04:05.123456789+02:00'`},
-				{"timestamp", `"2026-01-02T03:04:05.123Z"`, `'2026-01-02T03:04:05.123Z'`},
+				{"timestamp", `"2026-01-02T03:04:05.123"`, `'2026-01-02T03:04:05.123'`},
 				{"bytea[]", `["AQI="]`, `ARRAY['\x0102'::bytea]`},
 				{"document", `"12"`, `'"12"'`},
 			}

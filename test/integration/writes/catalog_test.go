@@ -10,8 +10,9 @@ import (
 
 // Sixteen clients call two mutations that nobody has called yet. Later mutations over the same
 // tables need no description at all.
+//
+// It runs alone, because a role that another test creates changes the schema's version too.
 func TestFirstCallsShareOneDescription(t *testing.T) {
-	t.Parallel()
 	var meter *testenv.Meter
 	w := newWorld(t, onPostgres, func(url string) string {
 		meter = testenv.NewMeter(t, url)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
@@ -51,7 +52,7 @@ func has64Bits(t row.Type) bool {
 	switch {
 	case t.Kind == row.Array && t.Elem != nil:
 		return has64Bits(*t.Elem)
-	case t.Engine == row.SQLite:
+	case sqldialect.Of(t.Engine).DynamicTypes:
 		name := strings.ToUpper(t.Name)
 		return t.Kind == row.Int && (strings.Contains(name, "BIG") || name == "INT8")
 	}
@@ -145,7 +146,7 @@ func (w wideColumns) isWideResult(q *query.Query, c row.Column) bool {
 	}
 	tokens := sqltext.Significant(cmp.Or(value, q.Definition.SQL), sqltext.DialectOf(q.Table.Engine))
 	namesWide := func(t sqltext.Token) bool { return slices.ContainsFunc(names, t.Names) }
-	isComputed := c.Type.Engine == row.SQLite && c.Type.Name == ""
+	isComputed := sqldialect.Of(c.Type.Engine).DynamicTypes && c.Type.Name == ""
 	return (has64Bits(c.Type) || isComputed) && slices.ContainsFunc(tokens, namesWide)
 }
 
