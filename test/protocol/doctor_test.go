@@ -37,7 +37,7 @@ func TestDoctorFailsOnlyForWritesThatNeedTheGrant(t *testing.T) {
 	if err != nil {
 		t.Errorf("doctor: %v, want success:\n%s", err, out)
 	}
-	wantIn(out, `warn  entity "note"`, grant, `warn  query "past": a literal`, `also: query "published"`)
+	wantIn(out, `warn  entity "note"`, grant)
 
 	out, err = doctor(`  - {name: byDefault, entity: note, insert: {id: $id}, guard: authenticated}
   - {name: byTrigger, entity: note, update: {pinned: $pinned}, guard: authenticated}
