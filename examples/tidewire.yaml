@@ -134,6 +134,11 @@ postgres:
     allowed_roles: []  # the roles that a token's role claim may choose
     ignore_role_claim: false
 
+mysql:
+  read_connections: 8
+  write_connections: 8
+  transaction_bytes: 67108864
+
 # Entities bound the queries over a table: no query shows a row or a column that its entity does not.
 entities: []
 #  - name: card

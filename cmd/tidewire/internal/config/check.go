@@ -300,6 +300,8 @@ var atMost = map[string]int64{
 	"postgres.connections":       1000,
 	"postgres.read_connections":  1000,
 	"postgres.write_connections": 1000,
+	"mysql.read_connections":     1000,
+	"mysql.write_connections":    1000,
 	"limits.frame_burst":         1 << 16,
 	"limits.queue_messages":      1 << 20,
 	"limits.queue_bytes":         1 << 30,

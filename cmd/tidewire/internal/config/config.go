@@ -69,6 +69,7 @@ type Config struct {
 
 	Database  Secret        `koanf:"database" yaml:"database"`
 	Postgres  Postgres      `koanf:"postgres" yaml:"postgres"`
+	MySQL     MySQL         `koanf:"mysql" yaml:"mysql"`
 	Entities  []Entity      `koanf:"entities" yaml:"entities"`
 	Rules     []Rule        `koanf:"rules" yaml:"rules"`
 	Sets      []Set         `koanf:"sets" yaml:"sets"`
@@ -421,6 +422,7 @@ func Defaults() Config {
 			KeepAnswers: 7 * 24 * time.Hour,
 		},
 		Postgres: Postgres{Publication: "tidewire", Connections: connbudget.Default, TransactionBytes: 64 << 20},
+		MySQL:    MySQL{ReadConnections: 8, WriteConnections: 8, TransactionBytes: 64 << 20},
 		App:      appConfig{Timeout: 5 * time.Second},
 		Cluster:  clusterConfig{Prefix: "tidewire", Slots: 5},
 		Log:      Log{Level: "info", Format: "text"},

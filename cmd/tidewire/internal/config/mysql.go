@@ -7,8 +7,14 @@ import (
 	"github.com/tidewire/tidewire/internal/db/dburl"
 )
 
-// checkMySQL refuses the settings that only PostgreSQL can honor, if the database is MySQL. Of the
-// keys under postgres, read_connections, write_connections and transaction_bytes apply to both.
+// MySQL configures the use of a MySQL or MariaDB database.
+type MySQL struct {
+	ReadConnections  int `koanf:"read_connections" yaml:"read_connections"`
+	WriteConnections int `koanf:"write_connections" yaml:"write_connections"`
+	TransactionBytes int `koanf:"transaction_bytes" yaml:"transaction_bytes"`
+}
+
+// checkMySQL refuses the settings that only PostgreSQL can honor, if the database is MySQL.
 func (c *Config) checkMySQL() error {
 	if !dburl.IsMySQL(string(c.Database)) {
 		return nil
@@ -27,10 +33,20 @@ func (c *Config) checkMySQL() error {
 		return Errorf(problem, "mutations", i, c.Mutations[i].Name)
 	}
 	p, roles := c.Postgres, c.Postgres.RowSecurity
-	for _, key := range []struct {
+	type setting struct {
 		name  string
 		isSet bool
-	}{
+	}
+	for _, key := range []setting{
+		{"read_connections", p.ReadConnections != 0},
+		{"write_connections", p.WriteConnections != 0},
+		{"transaction_bytes", p.TransactionBytes != Defaults().Postgres.TransactionBytes},
+	} {
+		if key.isSet {
+			return Errorf("postgres.%s needs PostgreSQL: write mysql.%[1]s", key.name)
+		}
+	}
+	for _, key := range []setting{
 		{"replication_url", p.ReplicationURL != ""},
 		{"connections", p.Connections != Defaults().Postgres.Connections && !dburl.IsPostgres(c.ClusterURL())},
 		{"slot", p.Slot != ""},

@@ -14,7 +14,11 @@ func TestSettingsThatMySQLCannotHonor(t *testing.T) {
 	for yaml, want := range map[string]string{
 		entity: "",
 		entity + "cluster: {engine: 'redis://cache'}":                                         "",
-		entity + "postgres: {read_connections: 20, transaction_bytes: 1MiB, timestamps: utc}": "",
+		entity + "mysql: {read_connections: 20, transaction_bytes: 1MiB}":                     "",
+		entity + "mysql: {write_connections: 0}":                                              "mysql.write_connections is 0",
+		entity + "postgres: {read_connections: 20}":                                           "write mysql.read_connections",
+		entity + "postgres: {write_connections: 20}":                                          "write mysql.write_connections",
+		entity + "postgres: {transaction_bytes: 1MiB}":                                        "write mysql.transaction_bytes",
 		entity + "cluster: {engine: database}":                                                "cluster.engine: database needs PostgreSQL",
 		entity + "postgres: {connections: 20}":                                                "postgres.connections needs PostgreSQL",
 		entity + "postgres: {slot: s}":                                                        "postgres.slot needs PostgreSQL",

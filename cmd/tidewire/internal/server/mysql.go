@@ -20,7 +20,7 @@ func (mysqlUnreachable) Error() string { return string(mysql.CodeUnreachable) }
 func (mysqlUnreachable) Unwrap() error { return ErrUnreachable }
 
 func openMySQL(ctx context.Context, url string, cfg config.Config, inspect bool, log *slog.Logger) (feed.Database, func(), error) {
-	o := cfg.Postgres
+	o := cfg.MySQL
 	db, err := mysql.Open(ctx, mysql.Options{
 		URL: url, Reads: o.ReadConnections, Writes: o.WriteConnections, MaxTransaction: o.TransactionBytes, Inspect: inspect, Logger: log,
 	})
