@@ -213,12 +213,7 @@ const (
 func (w *writer) exactIn(n *node) {
 	link, sub := n.sub.link, *n.sub
 	t := w.comparedType(link)
-	var left string
-	if link.col2 >= 0 {
-		left = w.columnSQL(link.col)
-	} else {
-		left = w.captured(func() { w.arg(link.arg) })
-	}
+	left := w.leftOfIn(link)
 	exact := w.q.dialect().Exact(t, left)
 	switch {
 	case n.op == opNotExists:
