@@ -29,6 +29,9 @@ queries:
   - {name: same, entity: event, where: created IS NOT DISTINCT FROM $at, guard: public}
   - {name: day, entity: event, where: day = $at, order: id, guard: public}
   - {name: past, entity: event, where: created <= $now, order: id, guard: public}
+  - {name: literal, entity: event, where: "created > '2021-03-14T00:00:00-05:00' AND created NOT IN ('2021-03-15 04:00:00')", guard: public}
+  - {name: noted, entity: event, where: note >= $from, order: id, guard: public}
+  - {name: converted, sql: SELECT id FROM events WHERE unixepoch(note) >= unixepoch($from) ORDER BY id, guard: public}
 mutations:
   - {name: add, entity: event, insert: {id: $id, created: $at}, guard: public}
   - {name: stamp, entity: event, insert: {id: $id, gone: $now}, guard: public}
@@ -48,12 +51,12 @@ func TestSQLiteComparesAndStoresInstants(t *testing.T) {
 			t.Parallel()
 			stored := func(at string) string { return strings.ReplaceAll(form.value, "@", "'"+at+"'") }
 			gone := strings.TrimSuffix(form.column, " DEFAULT CURRENT_TIMESTAMP") // It has only NULL.
-			b := newWriteBed(t, "sqlite", "CREATE TABLE events (id INTEGER PRIMARY KEY AUTOINCREMENT, created "+form.column+" UNIQUE, gone "+gone+", day DATE)")
+			b := newWriteBed(t, "sqlite", "CREATE TABLE events (id INTEGER PRIMARY KEY AUTOINCREMENT, created "+form.column+" UNIQUE, gone "+gone+", day DATE, note TEXT)")
 			b.node = serve(t, b.config+eventsYAML, nil)
 			day := map[string]any{"from": "2021-03-14T00:00:00-05:00", "to": "2021-03-15T00:00:00-04:00"}
 			open := orPanic(connect(t, b.node.url, token(t, "ann", nil)).Query("between", day, client.QueryOptions{}))
 			for i, at := range []string{"2021-03-14 04:59:59", "2021-03-14 05:00:00", "2021-03-15 03:59:59", "2021-03-15 04:00:00"} {
-				b.sql(fmt.Sprintf("INSERT INTO events (id, created, day) VALUES (%d, %s, date('%s'))", i+1, stored(at), at))
+				b.sql(fmt.Sprintf("INSERT INTO events (id, created, day, note) VALUES (%d, %s, date('%s'), '%[3]s')", i+1, stored(at), at))
 			}
 			testenv.Eventually(t, "the open list has that day", func() bool {
 				return idsIn(string(orPanic(json.Marshal(open.Result().Rows)))) == `"id":2 "id":3`
@@ -67,6 +70,10 @@ func TestSQLiteComparesAndStoresInstants(t *testing.T) {
 				{"same", `{"at":` + second + `}`, "2"},
 				{"day", `{"at":"2021-03-15T00:00:00.000Z"}`, "3 4"},
 				{"between", `{"from":"2021-03-15","to":"2021-03-15T04:00"}`, "3"},
+				{"between", `{"from":"2021-03-14 05:00:00","to":"2021-03-15 04:00:00"}`, "2 3"},
+				{"literal", `{}`, "3"},
+				{"noted", `{"from":` + second + `}`, "2 3 4"},
+				{"converted", `{"from":` + second + `}`, "2 3 4"},
 				{"past", `{}`, "1 2 3 4"},
 			} {
 				_, body := readQuery(t, b.node, c.query, c.input, `{}`)
@@ -93,4 +100,23 @@ func TestSQLiteComparesAndStoresInstants(t *testing.T) {
 				" OR id = 8 AND created = " + stored("2021-07-02") + " OR id = 6 AND (created IS NULL OR created " + recent + ") AND gone " + recent + " ORDER BY id)")
 		})
 	}
+}
+
+func TestSQLiteKeepsFractionsAndFollowsTheApplicationsFormat(t *testing.T) {
+	t.Parallel()
+	b := newWriteBed(t, "sqlite", "CREATE TABLE events (id INTEGER PRIMARY KEY, created datetime(6) UNIQUE, gone DATETIME, day DATE, note TEXT)")
+	b.node = serve(t, b.config+eventsYAML, nil)
+	wantStored := func(id int, at, stored string) {
+		t.Helper()
+		wantInText(t, b.write(1, "add", fmt.Sprintf(`{"id":%d,"at":%q}`, id, at)), "200 ")
+		b.sql(fmt.Sprintf("CREATE TABLE proof%d (v CHECK (v IS %s)); INSERT INTO proof%[1]d SELECT created FROM events WHERE id = %[1]d", id, stored))
+	}
+	wantStored(1, "2027-01-05T12:00:00.750Z", "'2027-01-05 12:00:00.750000'")
+	wantStored(2, "2027-01-05T14:00:01.123456+02:00", "'2027-01-05 12:00:01.123456'")
+	_, body := readQuery(t, b.node, "between", `{"from":"2027-01-05 12:00:01.123457","to":"2028-01-01"}`, `{}`)
+	if idsIn(body) != "" {
+		t.Errorf("a microsecond after the last row: %s", body)
+	}
+	b.sql("INSERT INTO events (id, created) VALUES (3, 1799150403000), (4, 1799150404000), (5, 1799150405000)")
+	wantStored(6, "2027-01-05T12:00:06.250Z", "1799150406250")
 }

@@ -103,7 +103,7 @@ var slips = []slip{
 		more: "queries: [{name: q, entity: board, where: parent_id > $n, guard: authenticated}]",
 	},
 	{
-		name: "probe of a secret column", board: ownBoards, line: 5, says: []string{"boards.api_key", "HIDDEN_DATA_LEAK"}, inDatabase: true,
+		name: "probe of a secret column", board: ownBoards, line: 5, says: []string{"clients could guess boards.api_key"}, inDatabase: true,
 		more: "queries: [{name: q, entity: board, where: api_key LIKE $p, guard: authenticated}]",
 	},
 	{

@@ -23,3 +23,10 @@ it('two times of one form are compared exactly', () => {
   expect(match(where, { from: '2021-03-14T05:00:00.000Z' }, { created: '2021-03-14T05:00:00.001Z' })).toBe(true)
   expect(match(where, { from: '2021-03-14T05:00:00+01:00' }, { created: '2021-03-14T04:30:00+00:00' })).toBeUndefined()
 })
+
+it('a literal time without a zone is placed by its instant too', () => {
+  const literal: Predicate = { ...where, where: { op: '>=', column: 'created', value: '2021-03-14 05:00:00' } }
+  const row = { created: Date.parse('2021-03-14T05:00:00Z') }
+  expect(match(literal, {}, row)).toBeUndefined()
+  expect(guessMatch({ where: literal, params: {} }, row)).toBe(true)
+})

@@ -431,7 +431,8 @@ func (c *compiler) in(t syntax.Test, not bool) *node {
 		n.byList = true
 	}
 	hasInstant := !t.List && t.Left.Kind == syntax.IsColumn && slices.ContainsFunc(t.Args, func(o syntax.Operand) bool {
-		return o.Kind == syntax.IsParam && isDynamic(c.typ(t.Left.Term)) && timeformat.IsDeclared(*c.q.terms[t.Left.Term].Column)
+		mayBeTime := o.Kind == syntax.IsParam || o.Kind == syntax.IsString
+		return mayBeTime && isDynamic(c.typ(t.Left.Term)) && timeformat.IsDeclared(*c.q.terms[t.Left.Term].Column)
 	})
 	if byColumn || hasInstant { // x IN (a, 1) is x = a OR x = 1
 		o := opEq

@@ -16,6 +16,9 @@ type operands struct {
 	actor   bool
 	ruled   bool     // an access rule applies to a subquery
 	claims  []string // the parameters of the actor, also those in the text of a set
+	tests   []*node  // the leaves
+	// valuesOnly leaves out the conditions within expressions and subqueries.
+	valuesOnly bool
 }
 
 func (q *Query) operandsOf(n *node) *operands {
@@ -27,6 +30,13 @@ func (q *Query) operandsOf(n *node) *operands {
 func (q *Query) operandsOfTerm(term int) *operands {
 	o := &operands{q: q}
 	o.add(term)
+	return o
+}
+
+// comparedBy returns only what flows into the two sides of a leaf.
+func (q *Query) comparedBy(test *node) *operands {
+	o := &operands{q: q, valuesOnly: true}
+	o.add(test.col, test.col2, test.arg)
 	return o
 }
 
@@ -92,7 +102,7 @@ func (o *operands) addClaimsOf(set *derived) {
 }
 
 func (o *operands) addNode(n *node) {
-	if n == nil {
+	if n == nil || o.valuesOnly {
 		return
 	}
 	for _, kid := range n.kids {
@@ -101,6 +111,7 @@ func (o *operands) addNode(n *node) {
 	if !n.leaf() {
 		return
 	}
+	o.tests = append(o.tests, n)
 	o.actor = o.actor || n.role != ""
 	if n.op == opEq && n.col >= 0 && n.col2 >= 0 {
 		o.joins = append(o.joins, n)

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,6 +80,39 @@ func (c *compiler) checkOrderListed(keys []row.OrderKey) error {
 		}
 	}
 	return nil
+}
+
+// checkNotSearched rejects a condition with which a client could find a withheld value in few
+// steps, as with token LIKE $p. An equality takes the whole value, so it may look a row up.
+func (c *compiler) checkNotSearched(condition *node) error {
+	equalities := []op{opEq, opNe, opDistinct, opNotDistinct, opIn, opNotIn, opIsNull, opNotNull}
+	for _, test := range c.q.operandsOf(condition).tests {
+		compared := c.q.comparedBy(test)
+		if compared.inputs == nil || slices.Contains(equalities, test.op) {
+			continue
+		}
+		for _, column := range compared.columns {
+			t := c.q.terms[column]
+			if err := c.checkSearchable(t); err != nil {
+				return fmt.Errorf("clients could guess %s.%s with $%s: %w",
+					t.source.table.Table, t.Name, compared.inputs[0], err)
+			}
+		}
+	}
+	return nil
+}
+
+// checkSearchable returns an error if a stored column looks secret, and no declaration lists it.
+func (c *compiler) checkSearchable(t term) error {
+	table := t.source.table
+	if t.source.index == 0 {
+		return c.checkListed(c.q.Definition.Entity, table, t.Name)
+	}
+	decides := func(entity string) bool { return !c.catalog.Entities[entity].omitsSecret(*t.Column) }
+	if !t.Secret || slices.ContainsFunc(c.entitiesOver(table), decides) {
+		return nil
+	}
+	return errors.New("it looks secret; compare it with =, or list it in the columns of an entity")
 }
 
 // withoutEntity returns what a statement may read of a table that has no entity: all columns but

@@ -15,11 +15,15 @@ func TestSecretColumnIsShownOnlyWhereItIsListed(t *testing.T) {
 		Name: row.Name{Schema: "main", Table: "users"}, Engine: row.SQLite, Key: []int{0},
 		Columns: []row.Column{{Name: "id", Type: text}, {Name: "boss", Type: text}, {Name: "token", Type: text, Secret: true}},
 	}
+	keys := *users
+	keys.Table = "keys"
 	all, token := []string{"boss", "token"}, []string{"token"}
 	plain := query.Visibility{From: "users", Visible: "TRUE"}
 	listing := query.Visibility{From: "users", Visible: "TRUE", Columns: all}
 	catalog := query.Catalog{
-		Table: func(row.Name) (*row.Table, error) { return users, nil },
+		Table: func(name row.Name) (*row.Table, error) {
+			return map[string]*row.Table{"users": users, "keys": &keys}[name.Table], nil
+		},
 		Entities: map[string]query.Visibility{
 			"plain": plain, "listing": listing, "granted": plain.Narrow(all), "both": listing.Narrow(all),
 		},
@@ -29,6 +33,8 @@ func TestSecretColumnIsShownOnlyWhereItIsListed(t *testing.T) {
 		return query.Definition{Entity: "plain", Include: map[string]query.Include{"other": inc}}
 	}
 	const refused = `users.token looks secret, so it is withheld; leave it out, or to send it to clients, write in entity "plain": columns: [id, boss, token]`
+	const refusedOfTable = `users.token looks secret, so it is withheld; leave it out, or to send it to clients, write in the query`
+	const refusedOfKeys = `clients could guess keys.token with $p`
 	for name, c := range map[string]struct {
 		def  query.Definition
 		want string // the columns of the query or of its include, or its error
@@ -49,12 +55,20 @@ func TestSecretColumnIsShownOnlyWhereItIsListed(t *testing.T) {
 		"an order":                {query.Definition{Entity: "plain", Order: "token"}, refused},
 		"a filter":                {query.Definition{Entity: "plain", Filter: token, Limit: 9}, refused},
 		"a sort":                  {query.Definition{Entity: "plain", Sort: token, Limit: 9}, refused},
+		"a search":                {query.Definition{Entity: "plain", Where: "token LIKE $p"}, refused},
+		"a range":                 {query.Definition{Entity: "plain", Where: "lower(token) > $p"}, refused},
+		"a search of a table":     {query.Definition{Where: "token LIKE $p"}, refusedOfTable},
+		"a search of a listed":    {query.Definition{Columns: token, Where: "token LIKE $p"}, "id token"},
+		"a search of an include":  {include(query.Include{One: "plain", Where: "contains(token, $p)"}), refused},
+		"a search in a subquery":  {query.Definition{Entity: "plain", Where: "EXISTS (SELECT 1 FROM keys k WHERE k.token < $p)"}, refusedOfKeys},
+		"a search of a result":    {query.Definition{Entity: "plain", Where: "(SELECT max(k.token) FROM keys k) < $p"}, refusedOfKeys},
+		"a count of equal ones":   {query.Definition{Entity: "plain", Where: "(SELECT count(*) FROM keys k WHERE k.token = $p) > 0"}, "id boss"},
 		"a group":                 {query.Definition{Entity: "plain", From: "users", Group: token}, refused},
 	} {
 		c.def.Name = "q"
 		q, err := query.CompileWith(c.def, users, catalog)
 		if err != nil {
-			if !strings.Contains(err.Error(), refused) || c.want != refused {
+			if !strings.Contains(err.Error(), c.want) || strings.HasPrefix(c.want, "id ") {
 				t.Errorf("%s: %v, want %s", name, err, c.want)
 			}
 			continue

@@ -10,13 +10,14 @@ import (
 	"github.com/tidewire/tidewire/live/row"
 )
 
-// This file compares a time column of SQLite with an input that may be an instant. In
+// This file compares a time column of SQLite with an input or a literal that may be a time. In
 //
 //	created >= $from
 //
 // the input "2027-01-05T00:00:00+02:00" is compared with the instant of each stored value, which
-// may be 2027-01-04 23:00:00 or Unix milliseconds. Any other input, such as a value in the stored
-// form, is compared as SQLite does. So the choice is made when the query is bound.
+// may be 2027-01-04 23:00:00 or Unix milliseconds. If the schema says that the column holds times,
+// a date or a time without a zone is read so too, as UTC. Any other input, such as a number, is
+// compared as SQLite does. So the choice is made when the query is bound.
 //
 // Results are found by the values of their equalities, and one instant has many spellings. An
 // equality therefore becomes two bounds, or is left to the database.
@@ -24,7 +25,7 @@ import (
 // timeInput belongs to a leaf whose argument may be an instant.
 type timeInput struct {
 	clock
-	// takesZoneless means that a date, or a time with a T and without a zone, stands for UTC.
+	// takesZoneless means that a date, or a time without a zone, stands for UTC.
 	takesZoneless bool
 }
 
@@ -38,6 +39,7 @@ func (c *compiler) withInstants(n *node) *node {
 	case n.op >= opLt && n.op <= opGe:
 		return c.takeInstants(n)
 	case timeformat.Of(column) == timeformat.Date:
+		n.arg.value = asDay(n.arg.value)
 		n.arg.isDay = true
 		return n
 	case !timeformat.IsDeclared(column) && !c.isDeclaredTime(n.arg): // Most integers are no times.
@@ -55,29 +57,37 @@ func (c *compiler) withInstants(n *node) *node {
 	return c.rerun(c.takeInstants(n), "column %s: the database reads its values as instants", column.Name)
 }
 
-// mayBeInstant reports whether a column holds times without a type, and is compared with an input
-// or a claim. A filter knows its values, and has [compiler.compareInstants].
+// mayBeInstant reports whether a column without a type is compared with an input, a claim or a
+// literal time. A filter knows its values, and has [compiler.compareInstants].
 func (c *compiler) mayBeInstant(col int, a arg) bool {
 	column := *c.q.terms[col].Column
-	isGiven := isClientInput(a.param) && !strings.Contains(a.param, ".") || strings.HasPrefix(a.param, actorPrefix)
-	if !isDynamic(column.Type) || a.param == "" || !isGiven {
+	switch {
+	case !isDynamic(column.Type):
 		return false
+	case a.param == "":
+		_, isTime := c.timeInputOf(column, a).instantOf(a.value)
+		return isTime
 	}
-	return timeformat.Of(column) != timeformat.Auto || c.isDeclaredTime(a)
+	isInput := isClientInput(a.param) && !strings.Contains(a.param, ".")
+	return isInput || strings.HasPrefix(a.param, actorPrefix)
 }
 
 func (c *compiler) isDeclaredTime(a arg) bool {
 	return slices.Contains([]string{"timestamp", "timestamptz"}, c.q.Definition.Input[a.param].Type)
 }
 
-func (c *compiler) takeInstants(n *node) *node {
-	column := *c.q.terms[n.col].Column
+func (c *compiler) timeInputOf(column row.Column, a arg) *timeInput {
 	reader := timeformat.ReaderOf(column)
 	reader.Precision = time.Millisecond
-	n.timeInput = &timeInput{
+	holdsTimes := timeformat.IsDeclared(column) && timeformat.Of(column) != timeformat.Date
+	return &timeInput{
 		clock:         clock{reader: reader, denies: c.denies},
-		takesZoneless: c.isDeclaredTime(n.arg) || timeformat.IsDeclared(column) && timeformat.Of(column) != timeformat.Date,
+		takesZoneless: holdsTimes || c.isDeclaredTime(a),
 	}
+}
+
+func (c *compiler) takeInstants(n *node) *node {
+	n.timeInput = c.timeInputOf(*c.q.terms[n.col].Column, n.arg)
 	if i := slices.IndexFunc(c.q.params, func(p param) bool { return p.name == n.arg.param }); i >= 0 {
 		c.q.params[i].takesInstants = true
 	}
@@ -89,10 +99,16 @@ func (t *timeInput) instantOf(v row.Value) (_ time.Time, isInstant bool) {
 	switch {
 	case t == nil:
 		return time.Time{}, false
-	case t.takesZoneless && v.Kind() == row.Text && timeformat.OfValue(v) != timeformat.SQL:
+	case t.takesZoneless && v.Kind() == row.Text && !isExactStoredTime(v):
 		return timeformat.ParseZoneless(v.Text()) // It reads an offset too.
 	}
 	return zonedInstant(v)
+}
+
+// isExactStoredTime reports whether a text is finer than an instant, as Rails and Django store it.
+// It comes from a row, and only a comparison of texts finds the rows next to that one.
+func isExactStoredTime(v row.Value) bool {
+	return timeformat.OfValue(v) == timeformat.SQL && timeformat.FractionDigits(v) > 3
 }
 
 func zonedInstant(v row.Value) (_ time.Time, isInstant bool) {

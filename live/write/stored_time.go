@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/live/row"
@@ -15,39 +16,58 @@ import (
 // an instant, and the default CURRENT_TIMESTAMP are all written in the format that the application
 // stores in that column. The declared format applies while the table does not show one.
 
-// storedFormat returns the format of a column's times, or "" if its rows do not show it.
-func (r *run) storedFormat(ctx context.Context, column int) (string, error) {
+// sampleLifetime is how long the sample of a large table serves before it is taken again.
+const sampleLifetime = time.Minute
+
+// keptSample is an entry of [plan.timeFormats].
+type keptSample struct {
+	timeformat.Sample
+	taken time.Time
+}
+
+// storedFormat returns the form of a column's times. A small table is sampled for each write,
+// because its first rows may all be Tidewire's, and the application's next ones outvote them.
+func (r *run) storedFormat(ctx context.Context, column int) (timeformat.Sample, error) {
 	if !isDynamic(r.table.Columns[column].Type) {
-		return "", nil
+		return timeformat.Sample{}, nil
 	}
-	if known, ok := r.timeFormats.Load(column); ok {
-		return known.(string), nil
+	entry, _ := r.timeFormats.Load(column)
+	if kept, isKept := entry.(keptSample); isKept && time.Since(kept.taken) < sampleLifetime {
+		return kept.Sample, nil
 	}
-	format, err := timeformat.Stored(ctx, r.tx, r.table, column)
-	if format != "" {
-		r.timeFormats.Store(column, format)
+	sample, err := timeformat.Stored(ctx, r.tx, r.table, column)
+	if sample.IsFull && sample.Format != "" {
+		r.timeFormats.Store(column, keptSample{sample, time.Now()})
 	}
-	return format, err
+	return sample, err
 }
 
 // present returns $now, or one of its named formats, as the value of a column.
 func (r *run) present(ctx context.Context, column int, format string) (row.Value, error) {
-	c := r.table.Columns[column]
 	if format == timeformat.Auto {
 		stored, err := r.storedFormat(ctx, column)
 		if err != nil {
 			return row.Value{}, err
 		}
-		if stored != "" {
-			format = stored
-			c.Type = row.Type{Engine: row.SQLite, Kind: row.Dynamic} // The values may contradict the type.
+		if stored.Format != "" {
+			return r.presentAs(stored)
 		}
 	}
+	c := r.table.Columns[column]
 	v, err := timeValue(c, format, r.in.at)
 	if err != nil {
 		return v, invalid(r.w.name, fmt.Errorf("%s: %w", c.Name, err))
 	}
 	return v, nil
+}
+
+// presentAs returns $now in the form of a sample, which may contradict the column's type.
+func (r *run) presentAs(stored timeformat.Sample) (row.Value, error) {
+	raw, err := stored.Present(r.in.at)
+	if err != nil {
+		return row.Value{}, err
+	}
+	return valueOf(row.Type{Engine: row.SQLite, Kind: row.Dynamic}, raw)
 }
 
 // inStoredFormat converts a text for a time column of SQLite, and returns all else as it is.
@@ -63,15 +83,17 @@ func (r *run) inStoredFormat(ctx context.Context, column int, raw json.RawMessag
 	}
 	at, isInstant := timeformat.ParseInstant(text)
 	switch {
-	case isInstant && stored != "":
-		return timeformat.JSON(stored, at)
+	case isInstant && stored.Format != "":
+		return stored.JSON(at)
 	case isInstant && timeformat.IsDeclared(c):
-		return timeformat.JSON(timeformat.Of(c), at)
-	case stored == "", stored == timeformat.OfValue(row.TextValue(text)), !timeformat.IsDeclared(c):
-		return raw, nil // It fits, or the column's type decides.
+		return timeformat.Sample{Format: timeformat.Of(c)}.JSON(at)
+	case stored.Format == "", !timeformat.IsDeclared(c):
+		return raw, nil // The column's type decides.
+	case stored.Format == timeformat.OfValue(row.TextValue(text)):
+		return raw, nil
 	}
 	if at, isTime := timeformat.ParseZoneless(text); isTime {
-		return timeformat.JSON(stored, at)
+		return stored.JSON(at)
 	}
 	return nil, invalid(r.w.name, fmt.Errorf("%s: a time is expected, such as 2027-01-31T12:00:00Z", c.Name))
 }
@@ -82,14 +104,14 @@ func (r *run) withClockDefaults(ctx context.Context, columns []int, values []row
 		if !strings.EqualFold(c.Default, "CURRENT_TIMESTAMP") || slices.Contains(columns, i) {
 			continue
 		}
-		format, err := r.storedFormat(ctx, i)
+		stored, err := r.storedFormat(ctx, i)
 		if err != nil {
 			return nil, nil, err
 		}
-		if format == "" || format == timeformat.SQL {
+		if stored.Format == "" || stored.Format == timeformat.SQL {
 			continue
 		}
-		v, err := r.present(ctx, i, timeformat.Auto)
+		v, err := r.presentAs(stored)
 		if err != nil {
 			return nil, nil, err
 		}

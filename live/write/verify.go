@@ -87,7 +87,7 @@ func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return out, err
 		}
-		if stored == "" {
+		if stored.Format == "" {
 			out = append(out, fmt.Sprintf(
 				"the time format of %s.%s is guessed from its type: replace $now with one of %s",
 				p.table.Table, c.Name, strings.Join(timeformat.All[1:], ", ")))

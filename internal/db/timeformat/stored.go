@@ -1,9 +1,12 @@
 package timeformat
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
+	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +24,9 @@ func ParseInstant(text string) (_ time.Time, isInstant bool) {
 
 // ParseZoneless reads a date, or a time without a zone, as UTC.
 func ParseZoneless(text string) (_ time.Time, isTime bool) {
+	if at, err := time.Parse(time.DateTime, strings.Replace(text, "T", " ", 1)); err == nil {
+		return at, true // This keeps microseconds.
+	}
 	millis, isTime := ofText(text)
 	return time.UnixMilli(int64(millis)), isTime
 }
@@ -47,13 +53,70 @@ type Selector interface {
 	Select(ctx context.Context, s feed.Select) ([]row.Row, error)
 }
 
-// Stored returns the format in which the application stores the times of a SQLite column, or "" if
-// the table does not show it. The schema cannot tell: Prisma stores milliseconds in a column with
-// DEFAULT CURRENT_TIMESTAMP.
+// Sample is how the application stores the times of a SQLite column.
+type Sample struct {
+	// Format is "" if the table does not show it.
+	Format string
+	// Digits is the usual length of a text's fraction of a second.
+	Digits int
+	// IsFull means that the table has so many rows that a few more cannot change the outcome.
+	IsFull bool
+}
+
+var fraction = regexp.MustCompile(`:\d\d\.(\d+)`)
+
+// FractionDigits returns the length of a stored text's fraction of a second.
+func FractionDigits(v row.Value) int {
+	if v.Kind() != row.Text {
+		return 0
+	}
+	if m := fraction.FindStringSubmatch(v.Text()); m != nil {
+		return len(m[1])
+	}
+	return 0
+}
+
+// JSON returns a time in the sampled form. A text gets more digits if the time needs them: Rails
+// and Django write six, but none for a whole second.
+func (s Sample) JSON(at time.Time) (json.RawMessage, error) {
+	at = at.UTC()
+	digits := s.Digits
+	if !at.Equal(at.Truncate(s.unit())) {
+		digits = max(digits, microsecondDigits)
+	}
+	var decimals string
+	if digits > 0 {
+		decimals = "." + strings.Repeat("0", digits)
+	}
+	switch {
+	case s.Format == SQL:
+		return json.Marshal(at.Format(time.DateTime + decimals))
+	case s.Format == ISO && (s.Digits > 3 || !at.Equal(at.Truncate(time.Millisecond))):
+		return json.Marshal(at.Format("2006-01-02T15:04:05" + decimals + "Z"))
+	}
+	return JSON(s.Format, at)
+}
+
+// Present is [Sample.JSON] for the current time, which needs no more digits than other rows have.
+func (s Sample) Present(at time.Time) (json.RawMessage, error) {
+	at = at.Truncate(time.Millisecond)
+	if s.Format == SQL {
+		at = at.Truncate(s.unit())
+	}
+	return s.JSON(at)
+}
+
+const microsecondDigits = 6
+
+// unit is the smallest step that the usual digits can show.
+func (s Sample) unit() time.Duration { return time.Second / time.Duration(math.Pow10(s.Digits)) }
+
+// Stored samples a SQLite column. The schema cannot tell its format: Prisma stores milliseconds in
+// a column with DEFAULT CURRENT_TIMESTAMP.
 //
 // It is the commonest format among the rows with the highest keys. If those have only NULL, as in
 // deleted_at, the other columns of the type DATETIME decide for a column of that type.
-func Stored(ctx context.Context, tx Selector, t *row.Table, column int) (format string, _ error) {
+func Stored(ctx context.Context, tx Selector, t *row.Table, column int) (found Sample, _ error) {
 	sample := &row.Table{Name: t.Name, Engine: t.Engine}
 	var names, order []string
 	for _, c := range append([]row.Column{t.Columns[column]}, t.Columns...) {
@@ -67,24 +130,31 @@ func Stored(ctx context.Context, tx Selector, t *row.Table, column int) (format 
 	}
 	sql := "SELECT " + strings.Join(names, ", ") + " FROM " + sqltext.QuoteTable(t.Name) + " ORDER BY " + strings.Join(order, ", ") + " LIMIT ?1"
 	rows, err := tx.Select(ctx, feed.Select{Table: sample, SQL: sql, Args: []any{int64(sampledRows)}})
-	for i := 0; i < len(names) && format == ""; i++ {
-		format = commonest(rows, i)
+	for i := 0; i < len(names) && found.Format == ""; i++ {
+		found = commonest(rows, i)
 	}
-	return format, err
+	found.IsFull = len(rows) == sampledRows
+	return found, err
 }
 
 func isDateTime(c row.Column) bool { return Of(row.Column{Type: c.Type}) == SQL }
 
-func commonest(rows []row.Row, column int) (format string) {
-	counts := map[string]int{}
+func commonest(rows []row.Row, column int) (found Sample) {
+	formats, lengths := map[string]int{}, map[int]int{}
 	for _, r := range rows {
-		counts[OfValue(r[column])]++
-	}
-	delete(counts, "")
-	for _, candidate := range slices.Sorted(maps.Keys(counts)) {
-		if counts[candidate] > counts[format] {
-			format = candidate
+		if format := OfValue(r[column]); format != "" {
+			formats[format]++
+			lengths[min(FractionDigits(r[column]), 9)]++
 		}
 	}
-	return format
+	return Sample{Format: mostFrequent(formats), Digits: mostFrequent(lengths)}
+}
+
+func mostFrequent[K cmp.Ordered](counts map[K]int) (found K) {
+	for _, candidate := range slices.Sorted(maps.Keys(counts)) {
+		if counts[candidate] > counts[found] {
+			found = candidate
+		}
+	}
+	return found
 }

@@ -235,7 +235,8 @@ func (l *layout) storedTime(ctx context.Context, tx write.Tx, at time.Time) (row
 	if err != nil {
 		return row.Value{}, err
 	}
-	raw, err := timeformat.JSON(cmp.Or(stored, timeformat.Of(l.Entity.Columns[column])), at)
+	stored.Format = cmp.Or(stored.Format, timeformat.Of(l.Entity.Columns[column]))
+	raw, err := stored.Present(at)
 	if err != nil {
 		return row.Value{}, err
 	}

@@ -1,7 +1,7 @@
 /** Best guesses where only the database can decide whether a row matches, or where it sorts. */
 import {
   compareRows,
-  isZoned,
+  differInForm,
   match,
   type Order,
   type OrderKey,
@@ -32,8 +32,8 @@ function millisOf(time: unknown): number {
 
 function relax(node: PredicateNode, where: Predicate, params: Columns, row: Columns): PredicateNode {
   if (node.search) return { op: 'const', value: searchFor(node.search, params)(row) }
-  const [text, part] = [row[node.column ?? ''], params[node.param ?? '']]
-  const isTime = where.engine === 'sqlite' && /^[<=>]+$/.test(node.op) && isZoned(part)
+  const [text, part] = [row[node.column ?? ''], node.param === undefined ? node.value : params[node.param]]
+  const isTime = where.engine === 'sqlite' && /^[<=>]+$/.test(node.op) && differInForm(text, part)
   if ((isTime || node.param?.startsWith(INSTANT_PARAM)) && text !== undefined) {
     const difference = millisOf(text) - millisOf(part)
     // Each operator has the signs of the outcomes for which it holds, as in <= and <>.

@@ -101,14 +101,14 @@ export class UndecidedError extends Error {
   }
 }
 
-/** Whether a value is a time with a zone, as in RFC 3339. */
-export const isZoned = (value: unknown): boolean =>
-  typeof value === 'string' && /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(value)
-
-/** Whether two times differ only in their digits before the zone, so that they compare as texts. */
-function isSameForm(a: unknown, b: unknown): boolean {
-  const formOf = (time: unknown) => String(time).replace(/^[^T]+T[\d:.]+/, (digits) => digits.replace(/\d/g, '0'))
-  return formOf(a) === formOf(b)
+/**
+ * Whether SQLite's server may compare two values as instants, with another outcome than as texts.
+ * That is not so if they differ only in their digits before the zone.
+ */
+export function differInForm(cell: unknown, time: unknown): boolean {
+  const isTime = (value: unknown) => /^\d{4}-\d\d-\d\d/.test(String(value))
+  const formOf = (value: unknown) => String(value).replace(/^[\d-]+[T ]?[\d:.]*/, (text) => text.replace(/\d/g, '0'))
+  return isTime(time) && (typeof cell === 'number' || isTime(cell)) && formOf(cell) !== formOf(time)
 }
 
 type Members = Readonly<Record<string, unknown>>
@@ -142,7 +142,7 @@ export function match(predicate: Predicate, params: Members, row: Members): Trut
     function compared(is: (order: number) => boolean, json = argument, origin = originOf(node)): Truth {
       if (cell === null || json === null) return null
       // Only the server knows which columns of SQLite hold times, and so compare as instants.
-      if (sqlite && other === undefined && origin === 'param' && isZoned(json) && !isSameForm(cell, json)) return
+      if (sqlite && other === undefined && differInForm(cell, json)) return
       const type = typeOf(column)
       const [x, y] = [read(column), other === undefined ? valueOf(engine, type, json, origin) : read(other)]
       return x && y && is(compare(x, y, type?.collation))
