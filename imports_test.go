@@ -136,7 +136,7 @@ func TestLayersRejectWhatTheyShould(t *testing.T) {
 }
 
 // pure packages stay on the standard library.
-var pure = []string{"internal/db/sqltext", "internal/db/sqldialect", "internal/db/syntax", "live/internal/like", "live/internal/route", "internal/rejection", "internal/narrowing", "internal/db/sqlinfo", "internal/db/sqltx", "internal/db/rowstream", "internal/claims", "internal/exact", "wire", "presence", "stream", "mutation", "ackbus", "live/row", "live/query", "live/feed", "live/write", "live", "internal/backoff", "internal/budget", "internal/dial"}
+var pure = []string{"internal/db/walltime", "internal/db/sqltext", "internal/db/sqldialect", "internal/db/syntax", "live/internal/like", "live/internal/route", "internal/rejection", "internal/narrowing", "internal/db/sqlinfo", "internal/db/sqltx", "internal/db/rowstream", "internal/claims", "internal/exact", "wire", "presence", "stream", "mutation", "ackbus", "live/row", "live/query", "live/feed", "live/write", "live", "internal/backoff", "internal/budget", "internal/dial"}
 
 // drivers are known to cmd/tidewire, and to the packages that are about them.
 var drivers = map[string][]string{

@@ -137,6 +137,7 @@ postgres:
 mysql:
   read_connections: 8
   write_connections: 8
+  timestamps: ""       # the zone in which the application writes: utc, local, Europe/Berlin, …
   transaction_bytes: 67108864
 
 # Entities bound the queries over a table: no query shows a row or a column that its entity does not.

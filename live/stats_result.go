@@ -66,6 +66,8 @@ func literalOf(arg any) string {
 		return "NULL"
 	case string:
 		return sqltext.Literal(v)
+	case time.Time:
+		return sqltext.Literal(v.Format("2006-01-02 15:04:05.999999"))
 	case []byte:
 		return "x'" + hex.EncodeToString(v) + "'"
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -58,6 +59,8 @@ func (d *dev) withPreviews(ctx context.Context, cfg config.Config) (config.Confi
 	prefix, guard := "", "public"
 	if page.Private {
 		prefix, guard = "dev.", server.StartPageGuard
+	} else if zone, _ := plan.MySQLTimestamps(); zone != "" {
+		cfg.MySQL.Timestamps = cmp.Or(cfg.MySQL.Timestamps, zone)
 	} else if plan.UTC() && cfg.Postgres.Timestamps == "" {
 		cfg.Postgres.Timestamps = "utc"
 	} else if plan.UnknownZone() != "" && cfg.Postgres.Timestamps == "" {

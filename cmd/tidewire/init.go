@@ -119,6 +119,7 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 		return nil, "", err
 	}
 	options := scaffold.Options{Tables: c.Tables, Queries: scaffold.Queries(c.Queries), RowSecurity: security, CopyPolicies: c.CopyPolicies}
+	options.AppZone = getenv("APP_TIMEZONE")
 	_, isFile := dburl.File(string(cfg.Database))
 	plan, err := propose(ctx, cfg, options, p.stderr)
 	switch {
@@ -178,7 +179,9 @@ func createAll(files []newFile) error {
 }
 
 func reportPlan(w io.Writer, plan *scaffold.Plan) {
-	if zone := plan.UnknownZone(); zone != "" && !plan.UTC() {
+	if value, reason := plan.MySQLTimestamps(); value != "" {
+		reportLine(w, "review", "mysql.timestamps", value+": "+reason)
+	} else if zone := plan.UnknownZone(); zone != "" && !plan.UTC() {
 		reportLine(w, "review", "postgres.timestamps", "local means the time in "+zone+"; write utc if your application stores UTC")
 	}
 	if total := len(plan.Entities) + len(plan.Skipped); total > 0 {

@@ -17,6 +17,7 @@ import (
 	"regexp"
 	"syscall"
 	"time"
+	_ "time/tzdata" // for mysql.timestamps on machines without zone files, such as Windows
 
 	"github.com/alecthomas/kong"
 	_ "golang.org/x/crypto/x509roots/fallback" // for machines without certificates, such as an empty container

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/walltime"
 	"github.com/tidewire/tidewire/live/row"
 )
 
@@ -15,14 +16,28 @@ func isTime(v row.Value) bool {
 }
 
 // timeArg returns a time or a date as an argument.
-func timeArg(v row.Value, layout string) string {
+func timeArg(v row.Value) any {
 	switch {
 	case v.Int() == row.NegInfinity:
 		return "0000-00-00"
-	case v.Int() == row.Infinity, v.Kind() == row.Date:
+	case v.Int() == row.Infinity, v.Kind() != row.TimestampTZ:
 		return v.String()
 	}
-	return v.Time().Format(layout)
+	return v.Time()
+}
+
+// onWallClock returns an instant for the comparison with a column of wall times. A write compares
+// the wall time itself, because that is what it stores for $now.
+func (w *writer) onWallClock(v row.Value, t row.Type) row.Value {
+	isEnd := v.Int() == row.Infinity || v.Int() == row.NegInfinity
+	if t.Zone == nil || v.Kind() != row.TimestampTZ || isEnd || w.writeTime != nil {
+		return v
+	}
+	at := walltime.ForComparison(v.Time(), t.Zone)
+	if at.Equal(v.Time()) {
+		return v
+	}
+	return row.TimeValue(at)
 }
 
 // nearestStorable returns a value for a comparison. The database would reject one outside its

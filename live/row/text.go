@@ -70,7 +70,7 @@ func parseText(t Type, s string) (Value, bool) {
 		return parseUUID(s)
 	case Timestamp, TimestampTZ:
 		if t.Zoneless() {
-			return parseUTC(s)
+			return parseInZone(s, t.Zone)
 		}
 		return parseTimestamp(s, t.Kind)
 	case Date:

@@ -3,6 +3,9 @@ package row
 import (
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/walltime"
 )
 
 const (
@@ -139,15 +142,20 @@ func parseTimestamp(s string, kind Kind) (Value, bool) {
 	return Value{kind: kind, n: uint64(total)}, ok && c.ok && c.s == "" && total >= firstMicros && total < endMicros
 }
 
-// parseUTC reads an instant. A time without a zone is in UTC, and a date is its midnight.
-func parseUTC(s string) (Value, bool) {
+// parseInZone reads an instant. A time without a zone is in the given one, or in UTC for nil, and a
+// date is its midnight.
+func parseInZone(s string, zone *time.Location) (Value, bool) {
 	if len(s) == len("2006-01-02") {
 		s += "T00:00"
 	}
-	if v, ok := parseTimestamp(s, Timestamp); ok {
-		return TimestampTZValue(v.Int()), true
+	wall, isWall := parseTimestamp(s, Timestamp)
+	switch {
+	case !isWall:
+		return parseTimestamp(s, TimestampTZ)
+	case zone == nil, wall.Int() == Infinity, wall.Int() == NegInfinity:
+		return TimestampTZValue(wall.Int()), true
 	}
-	return parseTimestamp(s, TimestampTZ)
+	return TimeValue(walltime.Instant(wall.Time(), zone)), true
 }
 
 // zone reads Z or an offset and returns its seconds.

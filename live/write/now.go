@@ -11,6 +11,8 @@ import (
 func timeValue(c row.Column, format string, at time.Time) (row.Value, error) {
 	t := c.Type
 	switch {
+	case t.Zone != nil: // A text without a zone would be read in that zone.
+		format = timeformat.Of(c)
 	case format != timeformat.Auto:
 	case t.Kind == row.Timestamp, t.Kind == row.Date, t.Kind == row.Opaque: // time is opaque
 		t = row.Type{Kind: row.TimestampTZ} // PostgreSQL converts it to the database's time zone

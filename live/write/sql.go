@@ -131,8 +131,8 @@ func (in *input) args(names []string, types []row.Type, engine row.Engine) ([]an
 		if i < len(types) {
 			t = types[i]
 		}
-		if name == now && sqldialect.Of(engine).TimeLayout != "" {
-			args[i] = in.at.UTC().Format(sqldialect.Of(engine).TimeLayout)
+		if at, isInstant := in.instant(name); isInstant && sqldialect.Of(engine).WallTimes {
+			args[i] = at.UTC()
 			continue
 		}
 		raw, err := in.value(name)
@@ -147,6 +147,18 @@ func (in *input) args(names []string, types []row.Type, engine row.Engine) ([]an
 		}
 	}
 	return args, nil
+}
+
+// instant returns the value of a parameter that is $now, or an input of the type timestamptz.
+func (in *input) instant(name string) (_ time.Time, isInstant bool) {
+	if name == now {
+		return in.at, true
+	}
+	if rule := in.declared.Rules.Find(name); rule == nil || rule.Type != "timestamptz" {
+		return time.Time{}, false
+	}
+	v, err := scalarOf(row.Type{Kind: row.TimestampTZ}, in.given[name])
+	return v.Time(), err == nil && !v.IsNull()
 }
 
 // signature describes statement n, as far as the database can and running it requires.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -98,9 +99,17 @@ func (r *run) inStoredFormat(ctx context.Context, column int, raw json.RawMessag
 	return nil, invalid(r.w.name, fmt.Errorf("%s: a time is expected, such as 2027-01-31T12:00:00Z", c.Name))
 }
 
-// withClockDefaults adds to an insert the columns whose default has the wrong format.
+// clockDefault matches the defaults that are the present in the zone of the session.
+var clockDefault = regexp.MustCompile(`(?i)^(current_timestamp|now)(\(\d?\))?$`)
+
+// withClockDefaults adds to an insert the columns whose default has the wrong format, or may
+// be in another zone than the application's.
 func (r *run) withClockDefaults(ctx context.Context, columns []int, values []row.Value) ([]int, []row.Value, error) {
 	for i, c := range r.table.Columns {
+		if c.Type.Zone != nil && clockDefault.MatchString(c.Default) && !slices.Contains(columns, i) {
+			columns = append(columns, i)
+			values = append(values, row.TimeValue(r.in.at.Truncate(time.Millisecond)))
+		}
 		if !strings.EqualFold(c.Default, "CURRENT_TIMESTAMP") || slices.Contains(columns, i) {
 			continue
 		}

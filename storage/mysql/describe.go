@@ -123,6 +123,7 @@ func (d *Database) describeColumns(ctx context.Context, t *table) error {
 		case hasDefault:
 			c.Default = d.defaultSQL(kind, initial, extra)
 		}
+		d.zones.describe(&c)
 		t.Columns = append(t.Columns, c)
 		stored := storedAs(kind, declared, charset)
 		stored.isVirtual = strings.Contains(extra, "VIRTUAL GENERATED")

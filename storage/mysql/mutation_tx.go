@@ -59,7 +59,8 @@ func (tx *writeTx) do(ctx context.Context, statement string, f func() error) err
 
 // Claim implements [mutation.Tx].
 func (tx *writeTx) Claim(ctx context.Context, actor, key string, hash []byte) (*mutation.Kept, error) {
-	script := fmt.Sprintf("INSERT INTO %s (actor, name, hash, at) VALUES (x'%x', x'%x', x'%x', now(6))", keyTable, actor, key, hash)
+	const claim = "INSERT INTO %s (actor, name, hash, at) VALUES (x'%x', x'%x', x'%x', utc_timestamp(6))"
+	script := fmt.Sprintf(claim, keyTable, actor, key, hash)
 	if !tx.begun {
 		tx.begun = true
 		script = "BEGIN; " + script

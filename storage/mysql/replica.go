@@ -40,6 +40,11 @@ func (d *Database) replicate(ctx context.Context, from logEnd, reader eventReade
 	if from.at.offset() > math.MaxUint32 {
 		return nil, errors.New("mysql: the binary log's present file exceeds 4 GiB")
 	}
+	// The rules of the zone are read again, because another server may have taken over.
+	_, zone, err := sessionZone(ctx, d.pool)
+	if err != nil {
+		return nil, err
+	}
 	server := d.server.Load()
 	ctx, hangUp := context.WithCancel(ctx)
 	config := replication.BinlogSyncerConfig{
@@ -50,7 +55,7 @@ func (d *Database) replicate(ctx context.Context, from logEnd, reader eventReade
 		Dialer:          d.dialOnce(ctx),
 		Option:          func(c *client.Conn) error { return expectServer(c, server, from) },
 		HeartbeatPeriod: heartbeatPeriod, ReadTimeout: silenceLimit, DisableRetrySync: true,
-		TimestampStringLocation: time.UTC, RenderJSONAsMySQLText: true, FillZeroLogPos: true,
+		TimestampStringLocation: zone, RenderJSONAsMySQLText: true, FillZeroLogPos: true,
 		DiscardGTIDSet: true, EventCacheCount: 1, PayloadDecoderConcurrency: 1,
 		RowsEventDecodeFunc: reader.decodeRows, SynchronousEventHandler: reader,
 		Logger: slog.New(slog.DiscardHandler),
@@ -62,7 +67,6 @@ func (d *Database) replicate(ctx context.Context, from logEnd, reader eventReade
 		config.TLSConfig = d.config.TLS
 	}
 	r := &replica{syncer: replication.NewBinlogSyncer(config), hangUp: hangUp}
-	var err error
 	if r.events, err = r.syncer.StartSync(protocol.Position{Name: from.file, Pos: uint32(from.at.offset())}); err != nil {
 		r.close()
 		return nil, fmt.Errorf("mysql: requesting the binary log: %w", err)

@@ -76,7 +76,7 @@ func (c *conn) prepare(ctx context.Context, text string, args []any) (*sql.Stmt,
 		if index < 0 || index >= len(args) {
 			return nil, nil, fmt.Errorf("%w: there is no argument for $%d", feed.ErrStatement, index+1)
 		}
-		ordered[i] = args[index]
+		ordered[i] = c.d.zones.argument(args[index])
 	}
 	return p.Stmt, ordered, nil
 }

@@ -95,7 +95,7 @@ func textValue(t row.Type, text string) (row.Value, error) {
 		if strings.HasPrefix(text, zeroDate) {
 			return row.TimestampTZValue(row.NegInfinity), nil
 		}
-		t = row.Type{Kind: row.Timestamp}.AsUTC()
+		t = row.Type{Kind: row.Timestamp, Zone: t.Zone}.AsUTC()
 	case row.Opaque:
 		if t.Name == "time" && strings.Contains(text, ".") {
 			text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")

@@ -12,7 +12,7 @@ import (
 )
 
 // MySQLClock is the time at which a statement began, in Unix microseconds.
-const MySQLClock = "CAST(unix_timestamp(now(6)) * 1000000 AS SIGNED)"
+const MySQLClock = "timestampdiff(MICROSECOND, '1970-01-01', utc_timestamp(6))"
 
 // MySQLFingerprint is the query that the adapter answers from memory, with a text that changes when
 // the binary log shows a migration. Asking information_schema would cost more than the write.
@@ -27,7 +27,6 @@ var mysqlWrites = WriteForms{
 	NoPartialIndexes:   true,
 	KeyText:            "varchar(191)",
 	LargeBinaries:      []string{"longblob", "mediumblob"},
-	Now:                "now(6)",
 	DefaultRow:         " () VALUES ()",
 	AsDecimal:          "CAST(%s AS DECIMAL(65, 30))",
 	WriteClock:         "SELECT " + MySQLClock,

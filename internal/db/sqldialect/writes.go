@@ -23,8 +23,6 @@ type WriteForms struct {
 	KeyText string
 	// LargeBinaries are the types that can hold megabytes. Nil means that all binary types can.
 	LargeBinaries []string
-	// Now is the present time with its fraction, if now() has none.
-	Now string
 	// DefaultRow follows the table of an INSERT that sets no column.
 	DefaultRow string
 	// AsDecimal is the format of a decimal parameter, if arithmetic would take it for a float.

@@ -193,8 +193,10 @@ func (l *layout) setTouch(ctx context.Context, tx write.Tx, edits []edit) (touch
 			return 0, err
 		}
 		s.values(now)
+	} else if dialect.WallTimes { // The database's clock may be in another zone than the column.
+		s.values(row.TimeValue(time.Now()))
 	} else {
-		s.text(cmp.Or(dialect.Now, "now()"))
+		s.text("now()")
 	}
 	if !dialect.NoSelfReference {
 		s.text(" WHERE (", exactList(l.entityColumns()), ") IN (")

@@ -2,16 +2,16 @@ package config
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/dburl"
 )
 
 // MySQL configures the use of a MySQL or MariaDB database.
 type MySQL struct {
-	ReadConnections  int `koanf:"read_connections" yaml:"read_connections"`
-	WriteConnections int `koanf:"write_connections" yaml:"write_connections"`
-	TransactionBytes int `koanf:"transaction_bytes" yaml:"transaction_bytes"`
+	ReadConnections  int    `koanf:"read_connections" yaml:"read_connections"`
+	WriteConnections int    `koanf:"write_connections" yaml:"write_connections"`
+	TransactionBytes int    `koanf:"transaction_bytes" yaml:"transaction_bytes"`
+	Timestamps       string `koanf:"timestamps" yaml:"timestamps"`
 }
 
 // checkMySQL refuses the settings that only PostgreSQL can honor, if the database is MySQL.
@@ -39,6 +39,7 @@ func (c *Config) checkMySQL() error {
 	}
 	for _, key := range []setting{
 		{"read_connections", p.ReadConnections != 0},
+		{"timestamps", p.Timestamps != ""},
 		{"write_connections", p.WriteConnections != 0},
 		{"transaction_bytes", p.TransactionBytes != Defaults().Postgres.TransactionBytes},
 	} {
@@ -51,7 +52,6 @@ func (c *Config) checkMySQL() error {
 		{"connections", p.Connections != Defaults().Postgres.Connections && !dburl.IsPostgres(c.ClusterURL())},
 		{"slot", p.Slot != ""},
 		{"publication", p.Publication != Defaults().Postgres.Publication},
-		{"timestamps", strings.EqualFold(p.Timestamps, "local")}, // MySQL's times are always read as UTC.
 		{"row_security", roles.Role+roles.AnonymousRole != "" || len(roles.Settings)+len(roles.AllowedRoles) > 0 || roles.IgnoreRoleClaim},
 	} {
 		if key.isSet {

@@ -30,6 +30,7 @@ var suggestions = map[string][]string{
 	"mutations.webhooks":       {"committed"},
 	"log.format":               {"text", "json"},
 	"postgres.timestamps":      {"utc", "local"},
+	"mysql.timestamps":         {"utc", "local", "session utc"},
 	"mutations.conflict":       {lastWriteWins, ServerWins},
 }
 

@@ -26,6 +26,7 @@ type Options struct {
 	Schema    string   // only this schema
 	Tables    []string // only tables that match one of these patterns
 	Framework string   // assumed if there is no migration table
+	AppZone   string   // Laravel's APP_TIMEZONE
 	Preview   bool     // ignore row-level security, and propose no mutations
 	Queries   Queries  // empty means [Auto]
 
@@ -50,6 +51,7 @@ type Plan struct {
 	db       *survey.Database
 	security sqlrole.Config
 	copies   bool
+	appZone  string
 	rules    []query.Rule
 	byTable  map[row.Name]*Entity
 	users    map[row.Name]bool // see [findUsers]
@@ -92,6 +94,7 @@ type Entity struct {
 func New(db *survey.Database, o Options) *Plan {
 	p := &Plan{Framework: o.Framework, db: db, security: o.RowSecurity, copies: o.CopyPolicies, byTable: map[row.Name]*Entity{}, names: namespace{}}
 	p.catalog = query.Catalog{Table: db.Describe, Entities: map[string]query.Visibility{}, Rules: map[string]query.Rule{}}
+	p.appZone = o.AppZone
 	p.users = findUsers(db)
 	entities := p.selectTables(o)
 	if !o.Preview {

@@ -84,6 +84,7 @@ func (p *Plan) YAML(database string, envFiles []string) []byte {
 	}
 	w.line("\ndatabase: %s", database)
 	p.writePostgres(w)
+	p.writeMySQL(w)
 	switch {
 	case !p.followsPolicies():
 		w.line(opening)

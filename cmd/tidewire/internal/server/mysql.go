@@ -22,7 +22,8 @@ func (mysqlUnreachable) Unwrap() error { return ErrUnreachable }
 func openMySQL(ctx context.Context, url string, cfg config.Config, inspect bool, log *slog.Logger) (feed.Database, func(), error) {
 	o := cfg.MySQL
 	db, err := mysql.Open(ctx, mysql.Options{
-		URL: url, Reads: o.ReadConnections, Writes: o.WriteConnections, MaxTransaction: o.TransactionBytes, Inspect: inspect, Logger: log,
+		URL: url, Reads: o.ReadConnections, Writes: o.WriteConnections, MaxTransaction: o.TransactionBytes,
+		Timestamps: o.Timestamps, Inspect: inspect, Logger: log,
 	})
 	switch {
 	case errors.Is(err, mysql.ErrConfig):

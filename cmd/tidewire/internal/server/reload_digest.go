@@ -32,6 +32,7 @@ func digestOf(c config.Config) string {
 	shared.App = c.App
 	shared.Timing = c.Timing
 	shared.Postgres.Timestamps = c.Postgres.Timestamps
+	shared.MySQL.Timestamps = c.MySQL.Timestamps
 	sum := sha256.New()
 	writeSetting(sum, "", reflect.ValueOf(shared))
 	return hex.EncodeToString(sum.Sum(nil)[:digestBytes])
