@@ -19,7 +19,7 @@ import (
 // initCmd is `tidewire init`. It changes neither the database nor an existing file.
 type initCmd struct {
 	Config        string            `short:"c" help:"Configuration file to create." default:"tidewire.yaml" placeholder:"FILE"`
-	Database      string            `help:"PostgreSQL or MySQL URL, or SQLite file (default: DATABASE_URL, also from .env)." placeholder:"URL"`
+	Database      string            `help:"PostgreSQL or MySQL URL, or SQLite file (default: DATABASE_URL or Laravel's DB_*, also from .env)." placeholder:"URL"`
 	Tables        []string          `help:"Only these tables. * matches any text." placeholder:"NAME"`
 	Role          string            `help:"PostgreSQL role of signed-in users, for row-level security." default:"authenticated"`
 	AnonymousRole string            `help:"PostgreSQL role of the other users, for row-level security." default:"anon"`
@@ -93,6 +93,11 @@ func (c *initCmd) Run(ctx context.Context, p *program) error {
 // plan also returns the value of the key database. It adds a URL that must be stored to secrets.
 func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) string, secrets map[string]string) (*scaffold.Plan, string, error) {
 	given := cmp.Or(c.Database, getenv(databaseVariable), getenv("DATABASE_URL"))
+	isOfLaravel := false
+	if given == "" {
+		given = config.LaravelURL(getenv)
+		isOfLaravel = given != ""
+	}
 	if given == "" && c.Print && exists(c.Config) {
 		cfg, _, err := (&serveCmd{Config: c.Config, mayBeUnset: exceptURLs}).load(p)
 		if err != nil {
@@ -128,6 +133,8 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 	case len(plan.Entities)+plan.DeclaredViews() == 0:
 		reportPlan(p.stderr, plan)
 		return nil, "", errors.New("found no usable table: run your migrations first, and check --database and --tables")
+	case isOfLaravel:
+		return plan, `"" # The DB_* variables name it.`, nil
 	case url == getenv("DATABASE_URL"):
 		return plan, "${DATABASE_URL}", nil
 	case isFile:

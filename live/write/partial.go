@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -37,7 +38,13 @@ func (w *Write) usePartialKey(ctx context.Context, p *plan, indexes []sqlinfo.In
 	t, names := p.table, strings.Join(w.step.On, ", ")
 	switch {
 	case len(indexes) == 0:
-		return misdeclared("on is no unique key of %s: CREATE UNIQUE INDEX ON %s (%s), without DEFERRABLE", t.Name, t.Table, names)
+		quoted := make([]string, len(w.step.On))
+		for i, name := range w.step.On {
+			quoted[i] = sqltext.Quote(name)
+		}
+		on := p.dialect().IndexOn(t.Name, t.Table+"_"+w.step.On[0]+"_key")
+		create := p.dialect().ForUsers("CREATE UNIQUE INDEX " + on + " (" + strings.Join(quoted, ", ") + ")")
+		return misdeclared("on is no unique key of %s, or only a deferrable one; run: %s", t.Name, create)
 	case len(indexes) > 1:
 		return misdeclared("on is ambiguous: %s has %d partial unique indexes on (%s), and no full one", t.Name, len(indexes), names)
 	}

@@ -55,6 +55,7 @@ type Table struct {
 	row.Name
 	Def         *row.Table // nil if there is a Problem
 	Problem     string     // why live queries cannot use it
+	Prefix      string     // Laravel: what the application puts before the name of each table
 	Comment     string
 	Columns     map[string]Column
 	ForeignKeys []ForeignKey

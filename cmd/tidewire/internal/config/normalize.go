@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -109,12 +110,16 @@ func (c *Config) normalize() {
 
 var defaultPort = regexp.MustCompile(`(?i)^(?:(https://.+):443|(http://.+):80)/?$`)
 
-// resolveDatabase falls back to DATABASE_URL, and translates the URLs of other tools.
+// resolveDatabase falls back to DATABASE_URL and then to Laravel's variables, and translates the
+// URLs of other tools.
 func (c *Config) resolveDatabase(getenv func(string) string) error {
 	if c.Database == "" && (len(c.Entities)+len(c.Queries) > 0 || c.WritesDatabase()) {
 		url := getenv("DATABASE_URL")
 		if url != "" && !dburl.IsPostgres(url) && !dburl.IsMySQL(url) && dburl.SQLite(url) == nil {
 			return Errorf("DATABASE_URL is not a direct PostgreSQL, MySQL or SQLite URL: set database to postgres://…, mysql://… or sqlite:FILE")
+		}
+		if url == "" || url == PlaceholderURL {
+			url = cmp.Or(LaravelURL(getenv), url)
 		}
 		c.Database = Secret(url)
 	}

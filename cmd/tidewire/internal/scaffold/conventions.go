@@ -18,7 +18,7 @@ var (
 	createdName   = regexp.MustCompile(`^((created|inserted)(_at|_on)?|date_(created|joined))$`)
 	updatedName   = regexp.MustCompile(`^(last_|date_)?(updated|modified)(_at|_on)?$`)
 	positionName  = regexp.MustCompile(`^(position|sort_order|sort_key|order)$`)
-	ownerName     = regexp.MustCompile(`^(user_id|owner_id|author_id|creator_id|sender_id|created_by(_id)?)$`)
+	ownerName     = regexp.MustCompile(`^(user_id|owner_id|author_id|creator_id|sender_id|(created|owned)_by(_id)?)$`)
 	usersTable    = regexp.MustCompile(`(^|_)(user|profile)s?$`)
 	privilegeName = regexp.MustCompile(`^(is_)?(admin|super_?(user|admin)|staff|moderator|permissions|(email_)?verified|approved|banned|plan|tier|credits|balance|quota|stripe_.*)$`)
 )
@@ -33,12 +33,25 @@ var (
 // laravelTables have names that other applications use for their own data.
 var laravelTables = []string{"migrations", "cache", "cache_locks", "jobs", "job_batches", "failed_jobs"}
 
-// usesLaravel recognizes Laravel by the columns of its table of migrations.
-func usesLaravel(db *survey.Database) bool {
-	return slices.ContainsFunc(db.Tables, func(t *survey.Table) bool {
-		return t.Table == "migrations" && t.Def != nil && t.Def.Column("migration") >= 0 && t.Def.Column("batch") >= 0
-	})
+// detectLaravel recognizes Laravel by the columns of its table of migrations, whose name also shows
+// the prefix of the others.
+func (p *Plan) detectLaravel() {
+	for _, m := range p.db.Tables {
+		prefix, found := strings.CutSuffix(m.Table, "migrations")
+		if !found || m.Def == nil || m.Def.Column("migration") < 0 || m.Def.Column("batch") < 0 {
+			continue
+		}
+		p.Framework = "Laravel"
+		for _, t := range p.db.Tables {
+			if prefix != "" && strings.HasPrefix(t.Table, prefix) {
+				t.Prefix = prefix
+			}
+		}
+	}
 }
+
+// bareName returns the name that the application has for a table.
+func bareName(t *survey.Table) string { return strings.TrimPrefix(t.Table, t.Prefix) }
 
 // vectorType matches a declared type, which may have a schema, a size and array brackets.
 var vectorType = regexp.MustCompile(`(?i)(^|\.)(vector|halfvec|sparsevec|tsvector)($|[(\[])`)

@@ -121,7 +121,8 @@ func (p *Plan) mayGrantAccess(e *Entity, column string) bool {
 	isKind := strings.HasSuffix(name, "_type") && slices.ContainsFunc(e.Table.Def.Columns, func(c row.Column) bool {
 		return snake.Case(c.Name) == strings.TrimSuffix(name, "_type")+"_id"
 	})
-	return privilegeName.MatchString(name) || ownerName.MatchString(name) || name == "org" || name == "tenant" ||
+	namesUser := ownerName.MatchString(name) || editorName.MatchString(name)
+	return privilegeName.MatchString(name) || namesUser || name == "org" || name == "tenant" ||
 		isID && tenantTable.MatchString(stem) || isKind || polymorphic(e.Table, column)
 }
 

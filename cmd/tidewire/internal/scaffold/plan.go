@@ -95,6 +95,7 @@ func New(db *survey.Database, o Options) *Plan {
 	p := &Plan{Framework: o.Framework, db: db, security: o.RowSecurity, copies: o.CopyPolicies, byTable: map[row.Name]*Entity{}, names: namespace{}}
 	p.catalog = query.Catalog{Table: db.Describe, Entities: map[string]query.Visibility{}, Rules: map[string]query.Rule{}}
 	p.appZone = o.AppZone
+	p.detectLaravel()
 	p.users = findUsers(db)
 	entities := p.selectTables(o)
 	if !o.Preview {
@@ -151,9 +152,6 @@ func (p *Plan) selectTables(o Options) map[row.Name]string {
 	p.entityNames = namespace{}
 	entities := map[row.Name]string{}
 	supabase := p.db.Roles&survey.Anonymous != 0 && p.db.Find(row.Name{Schema: "auth", Table: "users"}) != nil
-	if usesLaravel(p.db) {
-		p.Framework = "Laravel"
-	}
 	for _, t := range p.db.Tables {
 		p.Framework = cmp.Or(frameworks[t.Table], p.Framework)
 		from := t.String()
@@ -176,7 +174,7 @@ func (p *Plan) selectTables(o Options) map[row.Name]string {
 			p.Skipped = append(p.Skipped, Skipped{from, reason})
 			continue
 		}
-		base := cmp.Or(snake.Case(t.Table), "item")
+		base := cmp.Or(snake.Case(bareName(t)), "item")
 		e := &Entity{Name: p.entityNames.take(camel(singular(base))), From: from, Table: t, list: p.names.take(camel(plural(base)))}
 		p.Entities, p.byTable[t.Name], entities[t.Name] = append(p.Entities, e), e, e.Name
 	}
@@ -187,7 +185,7 @@ func (p *Plan) skipReason(t *survey.Table, o Options) string {
 	named := slices.Contains(o.Tables, t.Table) || slices.Contains(o.Tables, t.String())
 	// A policy for clients says more about a table than its name does.
 	forClients := !o.Preview && hasClientPolicy(t)
-	ofLaravel := p.Framework == "Laravel" && slices.Contains(laravelTables, t.Table) && !named
+	ofLaravel := p.Framework == "Laravel" && slices.Contains(laravelTables, bareName(t)) && !named
 	switch {
 	case (frameworkTable.MatchString(t.Table) || ofLaravel) && !forClients:
 		return "it belongs to a framework or a migration tool"

@@ -37,7 +37,7 @@ var (
 		`(avatar|image|picture|photo|website)(_url)?|locale|language|time_?zone|theme)$`)
 )
 
-func noun(t *survey.Table) string { return singular(snake.Case(t.Table)) }
+func noun(t *survey.Table) string { return singular(snake.Case(bareName(t))) }
 
 func hasColumn(t *survey.Table, pattern *regexp.Regexp) bool {
 	return slices.ContainsFunc(t.Def.Columns, func(c row.Column) bool { return pattern.MatchString(snake.Case(c.Name)) })
@@ -225,7 +225,8 @@ func (p *Plan) noteMembership(t *survey.Table, s *shape) {
 	}
 	var named, tenants []survey.ForeignKey
 	for _, k := range s.parents {
-		if name := singular(snake.Case(k.Table)); !s.person && (len(s.parents) == 1 || strings.Contains(snake.Case(t.Table), name)) {
+		name := singular(snake.Case(strings.TrimPrefix(k.Table, t.Prefix)))
+		if !s.person && (len(s.parents) == 1 || strings.Contains(snake.Case(t.Table), name)) {
 			named = append(named, k)
 		} else if tenantTable.MatchString(name) {
 			tenants = append(tenants, k)

@@ -11,7 +11,7 @@ import (
 
 // These match the name of a column that holds a user's id, in snake_case.
 var (
-	holderName    = regexp.MustCompile(`^(user|owner)(_id)?$`)
+	holderName    = regexp.MustCompile(`^(user|owner|owned_by)(_id)?$`)
 	authorName    = regexp.MustCompile(`^(author|sender|from|creator|(created|uploaded|posted)_by)(_user)?(_id)?$`)
 	writerName    = regexp.MustCompile(`^(author|sender|from|posted)`)
 	editorName    = regexp.MustCompile(`^(last_)?(updated|modified|edited)_by(_user)?(_id)?$`)
