@@ -7,7 +7,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 )
 
-// initWaitMetrics adds the metrics of slow operations, and of PostgreSQL's connections by use.
+// initWaitMetrics adds the metrics of slow operations, and of the database's connections by use.
 func (n *Node) initWaitMetrics() {
 	register(n.registry, n.activity.Total, []metric[uint64]{
 		{"tidewire_slow_operations_total", "Operations that took over a second.", func(v uint64) float64 { return float64(v) }},

@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -14,3 +15,11 @@ func Extend(t testing.TB, deadline *timing.Deadline) {
 	t.Setenv("TIDEWIRE_TEST_EXTENDED", "1") // Setenv panics in a test that is or becomes parallel.
 	t.Cleanup(deadline.Extend(time.Hour))
 }
+
+// AlwaysDue returns a context that claims a deadline within a second, but never reaches it. Limits
+// that follow from a deadline are then short, and a slow machine still cannot miss it.
+func AlwaysDue(ctx context.Context) context.Context { return alwaysDue{ctx} }
+
+type alwaysDue struct{ context.Context }
+
+func (alwaysDue) Deadline() (time.Time, bool) { return time.Now().Add(999 * time.Millisecond), true }

@@ -46,6 +46,7 @@ const (
 	errHostDenied      = 1130
 	errTableDenied     = 1142
 	errNoTable         = 1146
+	errLockTimeout     = 1205
 	errPrivilege       = 1227
 	errNotSupported    = 1235
 	errNoFunction      = 1305

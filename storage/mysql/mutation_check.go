@@ -10,6 +10,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/row"
@@ -72,7 +73,7 @@ var errNoConnection = errors.New("mysql: no connection")
 func (d *Database) tryToPrepare(ctx context.Context, sql string) error {
 	text, _ := rewrite(sql, d.config.DBName)
 	connected := false
-	err := d.borrow(ctx, d.writes, func(c *conn) error {
+	err := d.borrow(ctx, lanes.Write, func(c *conn) error {
 		connected = true
 		prepared, err := c.PrepareContext(ctx, text)
 		if err != nil {

@@ -43,7 +43,7 @@ var constraintKinds = map[uint16]string{
 
 // passingErrors say nothing about the write, which may succeed later.
 var passingErrors = []uint16{
-	1205, 3572, 3058, // A lock was not granted.
+	errLockTimeout, 3572, 3058, // A lock was not granted.
 	1290, 1792, 1836, // The server is read-only, as after a failover.
 	1053, 1317, 1927, 4031, // The statement or its session was ended.
 	1021, 1041, 1114, errTooManyPrepared, // The server lacks space, memory or prepared statements.

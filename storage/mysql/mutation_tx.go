@@ -50,6 +50,7 @@ func (tx *writeTx) do(ctx context.Context, statement string, f func() error) err
 	err := f()
 	if err != nil {
 		tx.rejected = statement
+		tx.conn.noteLock(err)
 	}
 	if err != nil && tx.Temporary(err) {
 		tx.ended = err
@@ -184,6 +185,7 @@ func (tx *writeTx) Lock(ctx context.Context, number uint64) error {
 	return tx.do(ctx, "", func() error {
 		granted, err := texts(ctx, tx.conn, "SELECT get_lock("+name+", @@innodb_lock_wait_timeout)")
 		if err == nil && granted[0][0] != "1" {
+			tx.conn.metLock = true
 			return mutation.Unavailable(errors.New("mysql: another transaction holds the lock " + name))
 		}
 		return err

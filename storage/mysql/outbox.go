@@ -3,9 +3,9 @@ package mysql
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/outbox"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/mutation"
@@ -57,7 +57,7 @@ func (s eventStore) Create(ctx context.Context) error {
 }
 
 func (s eventStore) Read(ctx context.Context, sql string) (rows [][]string, err error) {
-	err = s.w.d.borrow(ctx, s.w.d.writes, func(c *conn) error {
+	err = s.w.d.borrow(ctx, lanes.Write, func(c *conn) error {
 		rows, err = texts(ctx, c, sql)
 		return err
 	})
@@ -67,16 +67,13 @@ func (s eventStore) Read(ctx context.Context, sql string) (rows [][]string, err 
 // maxDeadlocks bounds how often a transaction of the outbox is repeated at once.
 const maxDeadlocks = 3
 
-// Transact has the server end the session of a sender that stops for the length of a lease, since
-// the other senders would wait for its lock.
+// Transact ends within the length of a lease, because the other senders wait for its lock. The
+// server keeps to that even if this sender stops.
 func (s eventStore) Transact(ctx context.Context, f func(outbox.Query) error) (err error) {
-	limitIdle := fmt.Sprintf("SET @tidewire_timeout = @@wait_timeout, wait_timeout = %.0f", outbox.Lease.Seconds())
+	ctx, cancel := context.WithTimeout(ctx, outbox.Lease-lanes.IdleMargin)
+	defer cancel()
 	for range maxDeadlocks {
 		err = s.w.transact(ctx, func(tx *writeTx) error {
-			if _, err := tx.Run(ctx, limitIdle, nil); err != nil {
-				return err
-			}
-			tx.restore = append(tx.restore, "SET wait_timeout = @tidewire_timeout")
 			return f(func(sql string, args ...any) ([][]string, error) { return tx.queryTexts(ctx, sql, args) })
 		})
 		if !errors.Is(err, mutation.ErrAgain) {

@@ -6,8 +6,6 @@ import (
 	sqldriver "database/sql/driver"
 	"sync"
 	"time"
-
-	"github.com/tidewire/tidewire/internal/db/lanes"
 )
 
 // rollbackTimeout bounds the wait for a ROLLBACK. After it, the connection is closed instead.
@@ -17,28 +15,26 @@ const rollbackTimeout = 5 * time.Second
 type conn struct {
 	*sql.Conn
 	d        *Database
+	pool     *connPool
 	prepared map[string]*prepared
-	uses     uint64        // counts the uses of prepared statements
-	limit    time.Duration // what [server.limitSQL] has set
+	uses     uint64    // counts the uses of prepared statements
+	limits   limits    // what [conn.limitSQL] has set
+	metLock  bool      // see [conn.noteLock]
+	released time.Time // when it last became idle
 }
 
-// connPool lends a bounded number of connections, and opens them as they are needed. Unlike
-// [sql.DB], it keeps each one's prepared statements, and the settings for one purpose.
+// connPool keeps connections, and opens them as they are needed. Unlike [sql.DB], it keeps each
+// one's prepared statements, and the settings for one purpose. Its users bound how many they take.
 type connPool struct {
-	setup  string        // runs on each new connection
-	places chan struct{} // has an element for each connection that is lent
+	setup string // runs on each new connection
 
 	mu       sync.Mutex // guards below
 	idle     []*conn
 	isClosed bool
 }
 
-func newConnPool(size int, setup string) *connPool {
-	return &connPool{setup: setup, places: make(chan struct{}, size)}
-}
-
-// borrow calls f with a connection. f may leave a transaction open only if it fails or panics.
-func (d *Database) borrow(ctx context.Context, p *connPool, f func(*conn) error) error {
+// lend calls f with a connection. f may leave a transaction open only if it fails or panics.
+func (d *Database) lend(ctx context.Context, p *connPool, f func(*conn) error) error {
 	c, err := d.acquire(ctx, p)
 	if err != nil {
 		return err
@@ -53,39 +49,35 @@ func (d *Database) borrow(ctx context.Context, p *connPool, f func(*conn) error)
 	}()
 	err = f(c)
 	succeeded = err == nil
+	if ctx.Err() != nil {
+		c.limits.lock = 0 // The statement that sets them may not have been sent.
+	}
 	return err
 }
 
-// acquire waits for a connection, which the caller must release.
+// acquire returns a connection, which the caller must release.
 func (d *Database) acquire(ctx context.Context, p *connPool) (*conn, error) {
-	if err := p.takePlace(ctx); err != nil {
-		return nil, err
-	}
 	for c := p.takeIdle(); c != nil; c = p.takeIdle() {
-		if c.isAlive() {
+		if !c.isAboutToExpire() && c.isAlive() {
 			return c, nil
 		}
 		_ = c.Close()
 	}
-	c, err := d.connect(ctx, p.setup)
-	if err != nil {
-		<-p.places
-	}
-	return c, err
+	return d.connect(ctx, p)
 }
 
-func (d *Database) connect(ctx context.Context, setup string) (*conn, error) {
+func (d *Database) connect(ctx context.Context, p *connPool) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	opened, err := d.sessions.Conn(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := opened.ExecContext(ctx, setup); err != nil {
+	if _, err := opened.ExecContext(ctx, p.setup); err != nil {
 		_ = opened.Close()
 		return nil, err
 	}
-	return &conn{Conn: opened, d: d, prepared: map[string]*prepared{}}, nil
+	return &conn{Conn: opened, d: d, pool: p, prepared: map[string]*prepared{}}, nil
 }
 
 // isAlive finds out, without a round trip, whether the server has closed an idle connection.
@@ -94,23 +86,6 @@ func (c *conn) isAlive() bool {
 		return raw.(sqldriver.SessionResetter).ResetSession(context.Background())
 	})
 	return err == nil
-}
-
-func (p *connPool) takePlace(ctx context.Context) error {
-	select {
-	case p.places <- struct{}{}:
-		return nil
-	default:
-	}
-	if lanes.WorkOf(ctx).Second {
-		return lanes.ErrBusy
-	}
-	select {
-	case p.places <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // takeIdle returns the connection that was used last, or nil.
@@ -127,6 +102,7 @@ func (p *connPool) takeIdle() *conn {
 
 // release takes back a connection that has no open transaction.
 func (p *connPool) release(c *conn) {
+	c.released = time.Now()
 	p.mu.Lock()
 	isClosed := p.isClosed
 	if !isClosed {
@@ -136,7 +112,6 @@ func (p *connPool) release(c *conn) {
 	if isClosed {
 		_ = c.Close()
 	}
-	<-p.places
 }
 
 // rollBackAndRelease takes back a connection in any state.
@@ -145,7 +120,6 @@ func (p *connPool) rollBackAndRelease(c *conn) {
 	defer cancel()
 	if _, err := c.ExecContext(ctx, "ROLLBACK"); err != nil {
 		_ = c.Close()
-		<-p.places
 		return
 	}
 	p.release(c)

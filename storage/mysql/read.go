@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/live/feed"
 )
 
@@ -43,7 +44,7 @@ var errRetake = errors.New("mysql: the snapshot must be taken again")
 
 // Read implements [feed.Database].
 func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error {
-	return d.borrow(ctx, d.reads, func(c *conn) error {
+	return d.borrow(ctx, lanes.Read, func(c *conn) error {
 		at, err := c.begin(ctx)
 		if err != nil {
 			return err
@@ -141,21 +142,6 @@ func (s *stream) takeSnapshot(ctx context.Context, c *conn, w *window) (upper pl
 	}
 	s.narrow(w, lower)
 	return end.at, nil
-}
-
-// limitSQL returns a statement that makes the server give up a SELECT soon after the deadline of
-// ctx. The server would otherwise finish it for a connection that has long been closed. The result
-// is empty if the session has that limit.
-func (c *conn) limitSQL(ctx context.Context) string {
-	var limit time.Duration
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = max(0, time.Until(deadline)).Truncate(time.Second) + 2*time.Second
-	}
-	if limit == c.limit {
-		return ""
-	}
-	c.limit = limit
-	return c.d.server.Load().limitSQL(limit) + "; "
 }
 
 // finish ends a snapshot. It fails with [feed.ErrAltered] if a followed table may have been altered

@@ -3,9 +3,7 @@ package mysql
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
-	"time"
 )
 
 // server has the global variables that the adapter depends on, and Ssl_cipher of a session. One
@@ -73,12 +71,4 @@ func (s *server) readSetup() string {
 		return isolation
 	}
 	return isolation + "; SET SESSION sort_buffer_size = greatest(@@sort_buffer_size, 32 << 20)"
-}
-
-// limitSQL makes the server end each SELECT of the session after a time. Zero means never.
-func (s *server) limitSQL(limit time.Duration) string {
-	if s.isMaria() {
-		return "SET SESSION max_statement_time = " + strconv.Itoa(int(limit.Seconds()))
-	}
-	return "SET SESSION max_execution_time = " + strconv.FormatInt(limit.Milliseconds(), 10)
 }

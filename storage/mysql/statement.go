@@ -104,6 +104,12 @@ func (c *conn) Select(ctx context.Context, q feed.Select) ([]row.Row, error) {
 
 // Stream implements [rowstream.Snapshot].
 func (c *conn) Stream(ctx context.Context, q feed.Select, to rowstream.Sink) error {
+	err := c.stream(ctx, q, to)
+	c.noteLock(err)
+	return err
+}
+
+func (c *conn) stream(ctx context.Context, q feed.Select, to rowstream.Sink) error {
 	// The feed would not update the rows of a table that has become unfit.
 	if missing := c.d.tables.Load().missing; len(missing) > 0 && missing[c.d.server.Load().fold(q.Table.Table)] != "" {
 		return fmt.Errorf("%w: %s is not followed any longer", feed.ErrAltered, q.Table.Table)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/survey"
@@ -86,7 +87,7 @@ func (d *Database) surveyForeignKeys(ctx context.Context, found *survey.Database
 		names = append(names, t.Name)
 	}
 	var keys map[row.Name][]sqlinfo.ForeignKey
-	err := d.borrow(ctx, d.reads, func(c *conn) (err error) {
+	err := d.borrow(ctx, lanes.Read, func(c *conn) (err error) {
 		keys, err = sqldialect.Of(row.MySQL).ForeignKeys(ctx, c, names)
 		return err
 	})

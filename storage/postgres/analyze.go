@@ -79,7 +79,7 @@ func (a *analysis) run(ctx context.Context, d *Database, sql string) (statement 
 
 func (a *analysis) inspect(ctx context.Context, d *Database, sql string) (*pgconn.StatementDescription, error) {
 	defer func() { _, _ = script(ctx, a.conn, "ROLLBACK") }()
-	if _, err := script(ctx, a.conn, d.beginDiscarded("READ WRITE", d.settingCalls(a.conn)...)); err != nil {
+	if _, err := script(ctx, a.conn, d.beginDiscarded("READ WRITE", d.settingCalls(ctx, a.conn)...)); err != nil {
 		return nil, err
 	}
 	if err := a.checkVersion(ctx); err != nil {

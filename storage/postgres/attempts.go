@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/bits"
 	"strconv"
 	"time"
@@ -99,15 +98,25 @@ func (a *attempt) calls() (calls []string) {
 	if a == nil {
 		return nil
 	}
-	limit := func(name string, d time.Duration) {
-		if d > 0 {
-			value := fmt.Sprintf("'%dms'", d.Milliseconds())
-			calls = append(calls, "CASE WHEN current_setting('"+name+"')::interval NOT BETWEEN '1ms' AND "+value+" THEN "+setLocal(name, value)+" END")
-		}
+	if a.lock > 0 {
+		calls = append(calls, limitCall("lock_timeout", a.lock))
 	}
-	limit("lock_timeout", a.lock)
-	limit("statement_timeout", a.statement)
+	if a.statement > 0 {
+		calls = append(calls, limitCall("statement_timeout", a.statement))
+	}
 	return calls
+}
+
+// limitCall sets a timeout for the transaction, unless the operator has set a shorter one.
+func limitCall(name string, limit time.Duration) string {
+	value := "'" + strconv.FormatInt(limit.Milliseconds(), 10) + "ms'"
+	isShorter := "current_setting('" + name + "')::interval BETWEEN '1ms' AND " + value
+	return "CASE WHEN NOT " + isShorter + " THEN " + setLocal(name, value) + " END"
+}
+
+// idleCall has the server end a transaction whose client has frozen or lost its network.
+func idleCall(ctx context.Context) string {
+	return limitCall("idle_in_transaction_session_timeout", lanes.IdleLimit(ctx))
 }
 
 // planAttempt returns nil for an attempt without limits.

@@ -115,7 +115,8 @@ func (w writes) write(ctx context.Context, pooled *pgx.Conn, f func(mutation.Tx)
 func (w writes) transact(ctx context.Context, conn *pgx.Conn, isolation string, tables []string, f func(mutation.Tx) error) (err error) {
 	write := &writeTx{d: w.d, tables: tables}
 	if w.d == nil {
-		write.Tx, err = conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: beginSQL(isolation)})
+		begin := beginSQL(isolation) + "; SELECT " + idleCall(ctx)
+		write.Tx, err = conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: begin})
 	} else {
 		defer endTransaction(ctx, conn.PgConn())
 		write.Tx, write.session, err = w.d.beginWrite(ctx, conn, isolation)
@@ -304,7 +305,7 @@ func (d *Database) CheckSQL(ctx context.Context, sql string) (kinds []row.Kind, 
 func (d *Database) inspectWrite(ctx context.Context, f func(pgx.Tx) error) error {
 	unavailable := func(err error) error { return fmt.Errorf("postgres: %w", err) }
 	return d.withConnection(ctx, lanes.Write, unavailable, func(conn *pgx.Conn) error {
-		tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: d.beginDiscarded("READ ONLY", d.settingCalls(conn.PgConn())...)})
+		tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: d.beginDiscarded("READ ONLY", d.settingCalls(ctx, conn.PgConn())...)})
 		if err != nil {
 			return unavailable(err)
 		}

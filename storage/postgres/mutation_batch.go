@@ -51,7 +51,7 @@ func (w writes) writeBatched(ctx context.Context, pipe *pipeline, keys string, f
 			return err
 		}
 	}
-	tx := &batchTx{pipe: pipe, keys: keys, session: w.d.newWriteSession(pipe.conn, used)}
+	tx := &batchTx{pipe: pipe, keys: keys, session: w.d.newWriteSession(ctx, pipe.conn, used)}
 	err := f(tx)
 	if !tx.begun { // f decided without knowing whether the key is new
 		return sqltx.ErrUnbatched

@@ -29,8 +29,8 @@ type writeSession interface {
 
 const discardTemporary = "DISCARD TEMP"
 
-func (d *Database) newWriteSession(conn *pgconn.PgConn, used usedSettings) writeSession {
-	calls := d.settingCalls(conn)
+func (d *Database) newWriteSession(ctx context.Context, conn *pgconn.PgConn, used usedSettings) writeSession {
+	calls := d.settingCalls(ctx, conn)
 	if d.pooled {
 		readOnly := setLocal("transaction_read_only", "current_setting('default_transaction_read_only')")
 		calls = append([]string{d.pooler.apply, temporaryLast, readOnly}, calls...)
@@ -163,7 +163,7 @@ func (d *Database) beginWrite(ctx context.Context, conn *pgx.Conn, isolation str
 	if d.pooled {
 		return d.beginLoan(ctx, conn, isolation)
 	}
-	session := d.newWriteSession(conn.PgConn(), usedSettings{})
+	session := d.newWriteSession(ctx, conn.PgConn(), usedSettings{})
 	var opening []string
 	for _, s := range session.open(isolation) {
 		opening = append(opening, s.SQL)
@@ -185,7 +185,7 @@ func (d *Database) beginLoan(ctx context.Context, conn *pgx.Conn, isolation stri
 				return nil, nil, err
 			}
 		}
-		session := d.newWriteSession(conn.PgConn(), used)
+		session := d.newWriteSession(ctx, conn.PgConn(), used)
 		results, err := pipelineOf(conn.PgConn(), true).run(ctx, session.open(isolation))
 		if err != nil {
 			return nil, nil, err

@@ -55,7 +55,7 @@ func (d *Database) beginRead(ctx context.Context, conn *pgconn.PgConn) string {
 	if sqlrole.Probes(ctx) {
 		mode = "READ WRITE"
 	}
-	calls := append(d.settingCalls(conn), setLocal("array_nulls", "'on'"), setLocal("row_security", d.rowSecuritySetting()),
+	calls := append(d.settingCalls(ctx, conn), setLocal("array_nulls", "'on'"), setLocal("row_security", d.rowSecuritySetting()),
 		"pg_current_snapshot()", "pg_current_wal_insert_lsn()")
 	return d.beginDiscarded("ISOLATION LEVEL REPEATABLE READ "+mode, calls...)
 }

@@ -26,7 +26,7 @@ var errOutdated = errors.New("a prepared statement has failed")
 
 // mayPrepare reports whether the first attempt of a read may use prepared statements.
 func (d *Database) mayPrepare(work lanes.Work) bool {
-	repeatable := work.Repeat == lanes.InPlace || work.Repeat == lanes.ByCaller
+	repeatable := work.IsRepeatable()
 	return repeatable && work.Setback.Count == 0 && !d.pooled
 }
 

@@ -58,8 +58,8 @@ func (d *Database) extendSearchPath() string {
 }
 
 // settingCalls returns the calls that make the settings and the limits of a read or a write.
-func (d *Database) settingCalls(conn *pgconn.PgConn) []string {
-	calls := attemptOn(conn).calls()
+func (d *Database) settingCalls(ctx context.Context, conn *pgconn.PgConn) []string {
+	calls := append(attemptOn(conn).calls(), idleCall(ctx))
 	for _, s := range d.fixedSettings() {
 		calls = append(calls, setLocal(s.name, s.value))
 	}

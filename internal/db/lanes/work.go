@@ -36,6 +36,28 @@ type Work struct {
 	Setback Setback
 }
 
+// IsRepeatable reports whether an attempt may be rolled back to free its connection.
+func (w Work) IsRepeatable() bool { return w.Repeat == InPlace || w.Repeat == ByCaller }
+
+const (
+	// IdleMargin is what [IdleLimit] adds to the whole seconds that are left.
+	IdleMargin = 2 * time.Second
+	// longestIdle applies without a deadline.
+	longestIdle = 5 * time.Minute
+)
+
+// IdleLimit returns how long the database should let a transaction of this context stay idle. Its
+// locks then end soon after its deadline, even if this process freezes. The limit is in whole
+// seconds, so that it seldom differs from that of the connection's last transaction.
+func IdleLimit(ctx context.Context) time.Duration {
+	deadline, hasDeadline := ctx.Deadline()
+	if !hasDeadline {
+		return longestIdle
+	}
+	const longestSetting = 24 * time.Hour
+	return min(max(0, time.Until(deadline)), longestSetting).Truncate(time.Second) + IdleMargin
+}
+
 // ErrBusy means that [Work.Second] would have had to wait.
 var ErrBusy = errors.New("no second connection is free")
 
