@@ -131,6 +131,8 @@ type node struct {
 	instants *timeformat.Reader
 	// timeInput is set if arg may be an instant.
 	timeInput *timeInput
+	// nonzero means that the boolean column holds numbers, so that several values are true.
+	nonzero bool
 }
 
 // arg is a constant or a parameter, to be compared with a column of the type.
@@ -378,6 +380,7 @@ func (c *compiler) boolean(t syntax.Test, not bool) *node {
 		if typ := c.typ(n.col); !isDynamic(typ) && typ.Kind != row.Bool {
 			c.fail(o.Pos, "column %s is %s, not boolean", o.Text, typ.Kind)
 		}
+		n.nonzero = c.q.dialect().NumericBooleans
 		return flip(n)
 	}
 	c.fail(o.Pos, "expected a comparison or a boolean")
@@ -389,6 +392,11 @@ func (c *compiler) null(t syntax.Test, not bool) *node {
 	switch t.Left.Kind {
 	case syntax.IsColumn:
 		n.col = c.use(t.Left)
+		// MySQL finds a zero date with IS NULL, and also with IS NOT NULL.
+		if col := c.q.terms[n.col]; col.Type.ZeroIsNull && col.NotNull && !not {
+			zero := syntax.Operand{Kind: syntax.IsString, Text: "-infinity", Pos: t.Pos}
+			return &node{op: opOr, kids: []*node{n, c.compare(t.Left, opEq, zero)}}
+		}
 	case syntax.IsParam:
 		n.op = opParamNull
 		n.arg = c.param(t.Left, row.Type{}, false)
@@ -609,6 +617,8 @@ func (c *compiler) pair(n *node, left, right syntax.Operand) {
 		if a.Kind == row.Float || b.Kind == row.Float {
 			c.rerun(n, "columns %s and %s: the database rounds one of them to float", left.Text, right.Text)
 		}
+	case c.q.dialect().NumericBooleans && (a.Kind == row.Bool && number(b) || number(a) && b.Kind == row.Bool):
+		c.rerun(n, "columns %s and %s are compared as numbers", left.Text, right.Text)
 	case a.Kind >= row.Timestamp && a.Kind <= row.Date && b.Kind >= row.Timestamp && b.Kind <= row.Date:
 		c.rerun(n, "columns %s and %s: the comparison depends on the time zone of a session", left.Text, right.Text)
 	case a.Kind == row.Opaque && b.Kind == row.Text, a.Kind == row.Text && b.Kind == row.Opaque:

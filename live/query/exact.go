@@ -25,7 +25,7 @@ func (w *writer) needsExactForm(term int) bool {
 		return false
 	}
 	d, kind := w.q.dialect(), w.q.terms[term].Type.Kind
-	return d.LooseText && kind == row.Text || d.NumericBooleans && kind == row.Bool
+	return d.LooseText && kind == row.Text
 }
 
 // comparedType returns the type by which the operands of a leaf are compared.
@@ -76,13 +76,6 @@ func (w *writer) sides(n *node) (left, right string) {
 
 func (w *writer) exactComparison(n *node) {
 	d, t := w.q.dialect(), w.comparedType(n)
-	if t.Kind == row.Bool && n.col2 < 0 && (n.op == opEq || n.op == opNe) {
-		if v, _ := w.in.resolve(n.arg); !v.IsNull() { // An index serves a comparison with zero.
-			w.column(n.col)
-			w.text(map[bool]string{false: " = 0", true: " <> 0"}[v.Bool() == (n.op == opEq)])
-			return
-		}
-	}
 	left, right := w.sides(n)
 	exactLeft, exactRight := d.Exact(t, left), d.Exact(t, right)
 	switch {

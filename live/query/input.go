@@ -352,6 +352,9 @@ func ParseValue(t row.Type, raw json.RawMessage) (row.Value, error) {
 	if k := v.Kind(); (k == row.Text || k == row.JSON || k == row.Opaque || k == row.Enum) && !row.Valid(v.Text()) {
 		return v, errors.New("a string cannot contain NUL characters")
 	}
+	if v.IsPartialDate() {
+		return v, errors.New("a date cannot have a zero as its year, month or day")
+	}
 	if t.Numbers() {
 		number := row.Type{Engine: row.SQLite, Kind: row.Float}
 		if v, err := row.ParseJSON(number, raw); err != nil || declared(number, v) != nil {

@@ -151,7 +151,7 @@ func (in values) bind(n *node) (b *bound, err error) {
 	if !n.leaf() {
 		return b, nil
 	}
-	b.boolean = !n.dynamic
+	b.boolean = !n.dynamic && !(n.nonzero && n.op == opTrue)
 	switch n.op {
 	case opExists, opNotExists:
 		b.sub, err = in.bindSubquery(n.sub)

@@ -189,6 +189,10 @@ func (c *compiler) past(k row.OrderKey, o op, null bool) *node {
 		o = o.flipped()
 	}
 	n, typ := leaf(o), col.Type
+	if c.q.dialect().NumberedEnums && (typ.Name == "set" || typ.Name == "enum") {
+		c.fail(0, "pages cannot follow the order of %s, a SET or an ENUM with a ? or an emoji in a label; "+
+			"order by another column", col.Name)
+	}
 	if k.Bytes {
 		typ = typ.InBytes()
 	}

@@ -20,7 +20,7 @@ func timeArg(v row.Value) any {
 	switch {
 	case v.Int() == row.NegInfinity:
 		return "0000-00-00"
-	case v.Int() == row.Infinity, v.Kind() != row.TimestampTZ:
+	case v.Int() == row.Infinity, v.Kind() != row.TimestampTZ, v.IsPartialDate():
 		return v.String()
 	}
 	return v.Time()
@@ -50,6 +50,7 @@ func nearestStorable(v row.Value) row.Value {
 		first, last = first/microsPerDay, last/microsPerDay
 	}
 	switch {
+	case v.IsPartialDate():
 	case isTime(v) && v.Int() < first:
 		return row.TimestampValue(row.NegInfinity)
 	case v.Kind() == row.Date && v.Int() > last:

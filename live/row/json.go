@@ -19,11 +19,14 @@ const maxSafe = 1<<53 - 1
 // AppendJSON appends a value of a column as clients see it. The package comment lists the forms.
 // All of them are canonical (RFC 8785), except for json columns.
 func AppendJSON(dst []byte, t Type, v Value) []byte {
+	if v.IsPartialDate() {
+		return appendString(dst, v.s)
+	}
 	switch v.kind {
 	case Null, Absent:
 		return append(dst, "null"...)
 	case Bool:
-		return strconv.AppendBool(dst, v.n != 0)
+		return AppendText(dst, v)
 	case Int:
 		return appendInt(dst, t, int64(v.n))
 	case Float:
@@ -281,7 +284,7 @@ func parseNumber(t Type, s string, fail func() (Value, error)) (Value, error) {
 	switch t.Kind {
 	case JSON:
 		return JSONValue(s), nil
-	case Int: // 1e2 and 1.0 are whole numbers too
+	case Int, Bool: // 1e2 and 1.0 are whole numbers too
 		v, ok := parseNumeric(s)
 		if !ok {
 			return fail()

@@ -15,10 +15,28 @@ import (
 // refused.
 func ParseText(t Type, s string) (Value, error) {
 	v, ok := parseText(t, s)
+	if !ok && t.Engine == MySQL {
+		v, ok = parseLax(t, s)
+	}
 	if !ok {
 		return Value{}, fmt.Errorf("%w %s: %q%s", ErrSyntax, t.label(), clip(s), zoneAdvice(t, s))
 	}
 	return v, nil
+}
+
+// parseLax reads the values that only the columns of MySQL can hold.
+func parseLax(t Type, s string) (Value, bool) {
+	switch t.Kind {
+	case Bool:
+		n, ok := parseText(Type{Kind: Int}, s)
+		return NumericBoolValue(n.Int()), ok
+	case Date, TimestampTZ:
+		return parsePartialDate(t, s)
+	case Enum: // A lax session stores an unknown label as the empty one, which precedes all others.
+		v, _ := EnumValue(t, s)
+		return v, s == ""
+	}
+	return Value{}, false
 }
 
 // zoneAdvice returns the end of the error for a time with a zone, such as JavaScript's Date, in
@@ -186,8 +204,14 @@ func parseUUID(s string) (Value, bool) {
 // AppendText appends a value as PostgreSQL writes it. Timestamps with time zone are in UTC. The
 // value must not be NULL.
 func AppendText(dst []byte, v Value) []byte {
+	if v.IsPartialDate() {
+		return append(dst, v.s...)
+	}
 	switch v.kind {
 	case Bool:
+		if v.n > 1 {
+			return strconv.AppendInt(dst, v.Int(), 10)
+		}
 		return strconv.AppendBool(dst, v.n != 0)
 	case Int:
 		return strconv.AppendInt(dst, int64(v.n), 10)

@@ -55,6 +55,10 @@ func parse(text string, engine row.Engine) (statement, error) {
 			copied = t.End()
 		case slices.ContainsFunc(sqldialect.Of(engine).OwnParams, t.Is) && !t.Is("#"): // Released mutations may have a #.
 			return s, fmt.Errorf("%.32q is not a parameter: want $name or $actor.name", text[t.Pos:])
+		case t.Kind == sqltext.String:
+			if err := sqldialect.Of(engine).CheckText(t.Text); err != nil {
+				return s, err
+			}
 		case t.Is("returning"):
 			s.returning = true
 		}

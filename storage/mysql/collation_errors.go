@@ -1,5 +1,7 @@
 package mysql
 
+import "errors"
+
 // The server cannot compare a column with a text that its character set lacks, as an emoji in
 // utf8mb3, nor two columns of different collations. Repeating such a read would not help.
 const (
@@ -15,7 +17,7 @@ func isBadValue(err error) bool {
 	case errMixOfTwo, errMixOfThree, errMixOfMany, errUnconvertible:
 		return true
 	}
-	return false
+	return errors.Is(err, errValue)
 }
 
 // isBadParameter implements [sqlinfo.Attached.IsBadParameter].

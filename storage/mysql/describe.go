@@ -114,7 +114,7 @@ func (d *Database) describeColumns(ctx context.Context, t *table) error {
 			return d.unreadable(ctx, name)
 		case strings.HasSuffix(declared, "COMPRESSED*/"):
 			return unfit("%s.%s is COMPRESSED, which the binary log does not expand", name, column)
-		case !slices.Contains(charsets, charset) && c.Type.Labels == nil:
+		case !slices.Contains(charsets, charset) && kind != "enum":
 			return unfit("%s.%s has the character set %s; it needs utf8mb4, utf8mb3, latin1 or ascii", name, column, charset)
 		case strings.Contains(extra, "auto_increment"):
 			c.Default = "auto_increment"

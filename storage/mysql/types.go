@@ -43,12 +43,17 @@ func typeOf(kind, declared string) row.Type {
 		t.Collation = row.Locale
 	case "date":
 		t.Kind = row.Date
+		t.ZeroIsNull = true
 	case "datetime", "timestamp":
 		t.Kind = row.Timestamp
 		t = t.AsUTC()
+		t.ZeroIsNull = kind == "datetime"
 	case "json":
 		t.Kind = row.JSON
 	case "enum":
+		if strings.Contains(declared, lostCharacter) { // Like a SET, it is then only a text.
+			break
+		}
 		t.Kind = row.Enum
 		t.Name = declared
 		t.Labels = labelsOf(declared)
@@ -64,6 +69,10 @@ var (
 	labelEscapes = strings.NewReplacer(`''`, `'`, `\\`, `\`, `\n`, "\n", `\r`, "\r", `\0`, "\x00")
 )
 
+// lostCharacter is what the catalog has in place of each character of four bytes, such as an emoji.
+// Only a row can show what a label with it really is.
+const lostCharacter = "?"
+
 // labelsOf returns the labels of an ENUM or a SET.
 func labelsOf(declared string) (labels []string) {
 	for _, match := range quotedLabel.FindAllStringSubmatch(declared, -1) {
@@ -78,8 +87,9 @@ type storedColumn struct {
 	unsignedBits int
 	// width is the length of a binary string whose trailing zero bytes the log drops.
 	width     int
-	isLatin1  bool
+	charset   string
 	members   []string // of a SET
+	labels    []string // of an ENUM
 	isVirtual bool     // The column is generated, and not stored.
 }
 
@@ -89,12 +99,14 @@ var (
 )
 
 func storedAs(kind, declared, charset string) storedColumn {
-	s := storedColumn{width: fixedWidths[kind], isLatin1: charset == "latin1"}
+	s := storedColumn{width: fixedWidths[kind], charset: charset}
 	switch {
 	case kind == "binary":
 		_, _ = fmt.Sscanf(declared, "binary(%d)", &s.width) // The catalog always has the length.
 	case kind == "set":
 		s.members = labelsOf(declared)
+	case kind == "enum":
+		s.labels = labelsOf(declared)
 	case kind == "bit":
 		s.unsignedBits = 64
 	case strings.Contains(declared, " unsigned"):

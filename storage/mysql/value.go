@@ -51,7 +51,7 @@ func integerValue(t row.Type, n int64) (row.Value, error) {
 	case row.Int:
 		return row.IntValue(n), nil
 	case row.Bool:
-		return row.BoolValue(n != 0), nil
+		return row.NumericBoolValue(n), nil
 	}
 	return textValue(t, strconv.FormatInt(n, 10))
 }
@@ -67,12 +67,8 @@ func bitsOf(t row.Type, raw []byte) (n uint64) {
 	return n
 }
 
-const zeroDate = "0000-00-00"
-
 func textValue(t row.Type, text string) (row.Value, error) {
 	switch t.Kind {
-	case row.Bool:
-		return row.BoolValue(text != "0"), nil
 	case row.Int:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if errors.Is(err, strconv.ErrRange) {
@@ -87,15 +83,6 @@ func textValue(t row.Type, text string) (row.Value, error) {
 		return row.BytesValue([]byte(text)), nil
 	case row.JSON:
 		return jsonValue(text)
-	case row.Date:
-		if text == zeroDate {
-			return row.DateValue(row.NegInfinity), nil
-		}
-	case row.TimestampTZ:
-		if strings.HasPrefix(text, zeroDate) {
-			return row.TimestampTZValue(row.NegInfinity), nil
-		}
-		t = row.Type{Kind: row.Timestamp, Zone: t.Zone}.AsUTC()
 	case row.Opaque:
 		if t.Name == "time" && strings.Contains(text, ".") {
 			text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")

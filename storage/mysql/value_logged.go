@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"reflect"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/tidewire/tidewire/live/row"
 )
@@ -66,12 +67,12 @@ func (s *storedColumn) value(t row.Type, raw any) (row.Value, error) {
 
 func (s *storedColumn) integerValue(t row.Type, n int64) (row.Value, error) {
 	switch {
-	case t.Kind == row.Enum:
+	case s.labels != nil:
 		label := "" // A lax server stores position 0 for an unknown label.
-		if n > 0 && int(n) <= len(t.Labels) {
-			label = t.Labels[n-1]
+		if n > 0 && int(n) <= len(s.labels) {
+			label = s.labels[n-1]
 		}
-		return textValue(t, label)
+		return labelValue(t, label)
 	case s.members != nil:
 		var present []string
 		for i, member := range s.members {
@@ -79,12 +80,20 @@ func (s *storedColumn) integerValue(t row.Type, n int64) (row.Value, error) {
 				present = append(present, member)
 			}
 		}
-		return textValue(t, strings.Join(present, ","))
+		return labelValue(t, strings.Join(present, ","))
 	case s.unsignedBits > 0:
 		unused := 64 - s.unsignedBits
 		return value(t, uint64(n)<<unused>>unused)
 	}
 	return integerValue(t, n)
+}
+
+// labelValue converts labels from the catalog, unless that may have misspelled them.
+func labelValue(t row.Type, text string) (row.Value, error) {
+	if strings.Contains(text, lostCharacter) {
+		return row.Value{}, errors.New("the catalog does not show its label")
+	}
+	return textValue(t, text)
 }
 
 func (s *storedColumn) textValue(t row.Type, text string) (row.Value, error) {
@@ -97,10 +106,23 @@ func (s *storedColumn) textValue(t row.Type, text string) (row.Value, error) {
 	case t.Name == "inet4", t.Name == "inet6":
 		address, _ := netip.AddrFromSlice([]byte(text)) // The width is that of an address.
 		text = address.String()
-	case s.isLatin1:
+	case s.charset == "latin1":
 		text = fromLatin1(text)
+	case s.charset == "ascii":
+		text = fromASCII(text)
 	}
 	return textValue(t, text)
+}
+
+// fromASCII replaces the other bytes that MariaDB lets such a column hold, as a read does.
+func fromASCII(text string) string {
+	out := []byte(text)
+	for i, b := range out {
+		if b >= utf8.RuneSelf {
+			out[i] = '?'
+		}
+	}
+	return string(out)
 }
 
 // windows1252 has the characters of the bytes 0x80 to 0x9F in what MySQL calls latin1.

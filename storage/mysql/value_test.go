@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
 )
 
 // Each value is inserted, and must come from the log as it comes from a read.
@@ -19,7 +20,9 @@ func TestLogAndReadGiveTheSameValue(t *testing.T) {
 		{"mediumint", "-8388608", "-8388608"},
 		{"int unsigned zerofill", "7", "7"},
 		{"bigint unsigned", "9223372036854775807", "9223372036854775807"},
-		{"tinyint(1)", "2", "true"},
+		{"tinyint(1)", "2", "2"},
+		{"tinyint(1)", "-128", "-128"},
+		{"tinyint(1)", "1", "true"},
 		{"bit(1)", "1", "true"},
 		{"bit(12)", "2049", "2049"},
 		{"year", "2024", "2024"},
@@ -59,7 +62,7 @@ func TestLogAndReadGiveTheSameValue(t *testing.T) {
 	db, adapter := newSchema(t, "DO 0")
 	hidden := "KEY ((id + 1))"
 	if isMariaDB(t, db.SQL) {
-		hidden = "UNIQUE (c20)"
+		hidden = "UNIQUE (c22)"
 		examples = append(examples,
 			example{"uuid", "'123e4567-e89b-12d3-a456-426614174000'", "123e4567-e89b-12d3-a456-426614174000"},
 			example{"inet6", "'2001:db8::'", "2001:db8::"},
@@ -86,6 +89,59 @@ func TestLogAndReadGiveTheSameValue(t *testing.T) {
 	m.expect(0)
 	if m.changes != 3 {
 		t.Errorf("got %d changes, want 3", m.changes)
+	}
+}
+
+// A session without a strict mode stores these. None may invalidate its table, except where the
+// catalog lacks the label.
+func TestValuesOfALaxSession(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		declared, literal, want string
+		isRead                  bool
+		// varies means that want is that of one server, and the other stores something else.
+		varies bool
+	}{
+		{declared: "date", literal: "'1998-06-00'", want: "1998-06-00"},
+		{declared: "date", literal: "'0000-01-01'", want: "0000-01-01"},
+		{declared: "datetime(3)", literal: "'1998-00-00 10:00:00.5'", want: "1998-00-00T10:00:00.5"},
+		{declared: "datetime", literal: "'0000-00-00 10:00:00'", want: "0000-00-00T10:00:00"},
+		{declared: "timestamp(6) NULL", literal: "'1900-01-01'", want: "-infinity"},
+		{declared: "year", literal: "1000", want: "0"},
+		{declared: "time", literal: "'999:00:00'", want: "838:59:59"},
+		{declared: "enum('a','b')", literal: "'z'", want: ""},
+		{declared: "set('a','b')", literal: "'b,z'", want: "b"},
+		{declared: "tinyint(1)", literal: "300", want: "127"},
+		{declared: "float", literal: "1e300", want: "3.4028234663852886e+38"},
+		{declared: "decimal(4,2)", literal: "-0.001", want: "0.00"},
+		{declared: "bit(1)", literal: "2", want: "true"},
+		{declared: "varchar(9)", literal: "x'610062'", want: "a\x00b"},
+		{declared: "varchar(9) CHARACTER SET ascii", literal: "x'61e9'", want: "a?", varies: true},
+		{declared: "varchar(9) CHARACTER SET utf8mb3", literal: "'a😀'", want: "a?"},
+		{declared: "enum('no','sure?')", literal: "2", want: "sure?", isRead: true},
+		{declared: "enum('no','ok👍')", literal: "1", want: "no"},
+		{declared: "enum('no','ok👍')", literal: "2", want: "ok👍", isRead: true, varies: true},
+		{declared: "set('no','ok👍')", literal: "3", want: "no,ok👍", isRead: true, varies: true},
+	} {
+		t.Run(c.declared+" "+c.literal, func(t *testing.T) {
+			t.Parallel()
+			db, adapter := newSchema(t, "CREATE TABLE lax (id int PRIMARY KEY, v "+c.declared+")")
+			m := newMirror(t, adapter, "lax")
+			run(t, db.SQL, "SET sql_mode = ''; INSERT INTO lax VALUES (1, "+c.literal+")")
+			if c.isRead {
+				m.expect(0, "lax")
+			} else {
+				m.expect(0)
+			}
+			var stored string
+			must(t, db.SQL.QueryRow("SELECT concat(v) FROM lax").Scan(&stored))
+			if c.varies {
+				c.want = stored
+			}
+			if got := m.rows[m.tables["lax"]][row.IntValue(1)][1].String(); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
 	}
 }
 

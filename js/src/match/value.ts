@@ -32,6 +32,8 @@ const TIME = /^(\d{4,7})-(\d\d-\d\d)(?:[T ](\d\d:\d\d:\d\d)(\.\d{1,6})?(Z?))?( B
 export function valueOf(engine: string, column: ColumnType | undefined, json: unknown, origin: Origin): Value | undefined {
   // Of json one does not see whether it was text in the database.
   if (!column || json === undefined || column.type === 'json') return
+  // MySQL's TINYINT(1) holds any small number.
+  if (engine === 'mysql' && column.type === 'bool' && typeof json === 'number') return [NUMBER, json]
   return (engine === 'sqlite' ? sqliteValue : postgresValue)(column, json, origin)
 }
 

@@ -73,11 +73,11 @@ func TestMySQLConditionsMeanWhatTheyMeanOnPostgreSQL(t *testing.T) {
 		{where: "contains(name, $p)", p: `"OB"`, want: "1 2 4"},
 		{where: "contains(other, $p)", p: `"\\%"`, want: "5"},
 		{where: "done", want: "1 2 4"},
-		{where: "done = 1", want: "1 2 4"},
+		{where: "done = 1", want: "1 4"},
 		{where: "done = $p", p: "false", want: "3 5"},
-		{where: "done <> TRUE", want: "3 5"},
-		{where: "done IN (TRUE)", want: "1 2 4"},
-		{where: "done IN (SELECT done FROM things t WHERE id = 2)", want: "1 2 4"},
+		{where: "done <> TRUE", want: "2 3 5"},
+		{where: "done IN (TRUE)", want: "1 4"},
+		{where: "done IN (SELECT done FROM things t WHERE id = 2)", want: "2"},
 		{where: "level = 'high'", want: "2 4"},
 		{where: "level > 'low'", want: "2 3 4"},
 		{where: "level IN ('low', 'top')", want: "1 3 5"},
@@ -105,7 +105,7 @@ func TestMySQLConditionsMeanWhatTheyMeanOnPostgreSQL(t *testing.T) {
 		{order: "n NULLS LAST", want: "5 2 3 4 1 6"},
 		{order: "n DESC NULLS FIRST", want: "6 1 4 3 2 5"},
 		{order: "level", want: "6 1 5 2 4 3"},
-		{order: "done DESC", want: "4 2 1 5 3 6"},
+		{order: "done DESC", want: "2 4 1 5 3 6"},
 		{order: "at", want: "6 3 1 4 5 2"},
 		{order: "name", want: "6 5 1 2 3 4"},
 		{order: `name COLLATE "C"`, want: "6 5 2 1 4 3"},
@@ -156,10 +156,10 @@ func TestMySQLTotalsKeepSpellingsApart(t *testing.T) {
 		}
 	}
 	want(byName, "[map[name:Bob sum:2.25 top:high] map[name:bob sum:1.50 top:low] map[name:bob  sum:1.50 top:high] map[name:bób sum:0.00 top:top]]")
-	want(byDone, "[map[done:false sum:0.00 top:top] map[done:true sum:5.25 top:high]]")
+	want(byDone, "[map[done:false sum:0.00 top:top] map[done:true sum:3.00 top:high] map[done:2 sum:2.25 top:high]]")
 	before := e.Stats().Selects
 	db.exec("UPDATE things SET price = 0.75 WHERE id = 1")
-	want(byDone, "[map[done:false sum:0.00 top:top] map[done:true sum:4.50 top:high]]")
+	want(byDone, "[map[done:false sum:0.00 top:top] map[done:true sum:2.25 top:high] map[done:2 sum:2.25 top:high]]")
 	if statements := e.Stats().Selects - before; statements > 0 {
 		t.Errorf("a changed decimal took %d statements, want none", statements)
 	}

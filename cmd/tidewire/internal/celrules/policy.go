@@ -234,15 +234,13 @@ func celType(t row.Type) *cel.Type {
 func celValue(t row.Type, v row.Value) (out ref.Val, ok bool) {
 	kind := v.Kind()
 	switch {
-	case kind == t.Kind:
-	case t.Kind == row.Bool && kind == row.Int: // SQLite
+	case t.Kind == row.Bool && (kind == row.Bool || kind == row.Int): // It may hold any number.
 		return types.Bool(v.Int() == 1), v.Int() == 0 || v.Int() == 1
+	case kind == t.Kind:
 	case t.Kind != row.Dynamic:
 		return nil, false
 	}
 	switch kind {
-	case row.Bool:
-		return types.Bool(v.Bool()), true
 	case row.Int:
 		return types.Int(v.Int()), true
 	case row.Float:
