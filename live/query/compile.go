@@ -316,6 +316,7 @@ func (c *compiler) test(t syntax.Test, not bool) *node {
 	default:
 		t.Op = "any"
 	}
+	t = c.withParentTerm(t)
 	switch t.Op {
 	case "":
 		return c.boolean(t, not)

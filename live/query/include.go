@@ -261,6 +261,29 @@ func asStored(t row.Type) row.Type {
 	return t
 }
 
+// withParentTerm lets a column of the parent be compared with values alone, as in
+// parent.subject_type = 'page'. It becomes an expression, which the database evaluates.
+func (c *compiler) withParentTerm(t syntax.Test) syntax.Test {
+	operands := append([]syntax.Operand{t.Left}, t.Args...)
+	isColumn := func(o syntax.Operand) bool { return o.Kind == syntax.IsColumn }
+	i := slices.IndexFunc(operands, func(o syntax.Operand) bool {
+		return o.Kind == syntax.IsParam && strings.HasPrefix(o.Text, parentPrefix)
+	})
+	if i < 0 || len(t.Args) == 0 || c.nested == nil || c.part != "where" || slices.ContainsFunc(operands, isColumn) {
+		return t
+	}
+	parent, name := c.nested.parent.Table, strings.TrimPrefix(operands[i].Text, parentPrefix)
+	column := findColumn(parent, syntax.Operand{Text: name, Bare: true})
+	if column < 0 {
+		c.fail(operands[i].Pos, "%s", noColumn(parent, name))
+	}
+	typ := parent.Columns[column].Type
+	operands[i].Term = c.addTerm(operands[i].Text, typ, "(", c.arg(operands[i], typ), ")")
+	operands[i].Kind = syntax.IsColumn
+	t.Left, t.Args = operands[0], operands[1:]
+	return t
+}
+
 // parentParam compiles a column of the parent row, which is a parameter of an include's query.
 func (c *compiler) parentParam(o syntax.Operand, t row.Type) arg {
 	parent, name := c.nested.parent.Table, strings.TrimPrefix(o.Text, parentPrefix)

@@ -94,8 +94,8 @@ func (c *compiler) checkNotSearched(condition *node) error {
 		for _, column := range compared.columns {
 			t := c.q.terms[column]
 			if err := c.checkSearchable(t); err != nil {
-				return fmt.Errorf("clients could guess %s.%s with $%s: %w",
-					t.source.table.Table, t.Name, compared.inputs[0], err)
+				return fmt.Errorf("%s: clients could guess %s.%s with $%s: %w",
+					c.part, t.source.table.Table, t.Name, compared.inputs[0], err)
 			}
 		}
 	}
@@ -105,7 +105,8 @@ func (c *compiler) checkNotSearched(condition *node) error {
 // checkSearchable returns an error if a stored column looks secret, and no declaration lists it.
 func (c *compiler) checkSearchable(t term) error {
 	table := t.source.table
-	if t.source.index == 0 {
+	isAggregated := c.q.Definition.Derived() && c.q.Definition.SQL == "" && t.source.index == 1
+	if t.source.index == 0 || isAggregated {
 		return c.checkListed(c.q.Definition.Entity, table, t.Name)
 	}
 	decides := func(entity string) bool { return !c.catalog.Entities[entity].omitsSecret(*t.Column) }

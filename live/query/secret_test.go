@@ -63,6 +63,7 @@ func TestSecretColumnIsShownOnlyWhereItIsListed(t *testing.T) {
 		"a search in a subquery":  {query.Definition{Entity: "plain", Where: "EXISTS (SELECT 1 FROM keys k WHERE k.token < $p)"}, refusedOfKeys},
 		"a search of a result":    {query.Definition{Entity: "plain", Where: "(SELECT max(k.token) FROM keys k) < $p"}, refusedOfKeys},
 		"a count of equal ones":   {query.Definition{Entity: "plain", Where: "(SELECT count(*) FROM keys k WHERE k.token = $p) > 0"}, "id boss"},
+		"a search of a total":     {query.Definition{Entity: "plain", From: "users", Group: []string{"boss"}, Where: "token LIKE $p"}, refused},
 		"a group":                 {query.Definition{Entity: "plain", From: "users", Group: token}, refused},
 	} {
 		c.def.Name = "q"

@@ -69,7 +69,7 @@ func TestErrorsNameTheMissingGrants(t *testing.T) {
 func TestTablesThatCannotBeFollowed(t *testing.T) {
 	t.Parallel()
 	db, adapter := newSchema(t, `CREATE TABLE orders (id int PRIMARY KEY) ENGINE=MyISAM;
-		CREATE TABLE pivot (a int, b int NOT NULL, UNIQUE (a, b));
+		CREATE TABLE pivot (a float, b float NOT NULL, UNIQUE (a, b));
 		CREATE TABLE wide (id int PRIMARY KEY, name varchar(5) CHARACTER SET utf16);
 		CREATE VIEW recent AS SELECT 1 AS id;
 		CREATE TABLE _TagToTask (A varchar(20) NOT NULL, B varchar(20) NOT NULL, UNIQUE (B, A))`)

@@ -165,7 +165,7 @@ func (d *Database) describeKey(ctx context.Context, t *table) error {
 		}
 		key = nil
 	}
-	return unfit("%s has no primary key; add one, or a unique index of NOT NULL columns", t.Name.Table)
+	return t.useWholeRowAsKey()
 }
 
 const schemaVersionSQL = `SELECT count(*), sum(crc32(concat_ws(' ', table_name, ordinal_position, column_name, column_type,

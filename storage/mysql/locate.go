@@ -90,7 +90,11 @@ func (c *conn) locate(ctx context.Context, lower, upper place, txs []*feed.Tx) (
 func (c *conn) selectRecords(ctx context.Context, keys map[*row.Table][]row.Row) (map[record]row.Row, error) {
 	stored := map[record]row.Row{}
 	for t, tuples := range keys {
-		found, err := c.Select(ctx, selectAmong(t, t.Key, tuples))
+		q := selectAmong(t, t.Key, tuples)
+		if t.Keyless {
+			q = selectEqual(t, tuples)
+		}
+		found, err := c.Select(ctx, q)
 		if errors.Is(err, feed.ErrAltered) || errors.Is(err, errValue) {
 			return nil, errRetake
 		}
@@ -105,29 +109,38 @@ func (c *conn) selectRecords(ctx context.Context, keys map[*row.Table][]row.Row)
 }
 
 // selectAmong reads the rows whose values in some columns equal any of the tuples, by the server's
-// collations. It repeats tuples up to a power of four, so that few statements are prepared.
+// collations.
 func selectAmong(t *row.Table, columns []int, tuples []row.Row) feed.Select {
-	names := make([]string, len(t.Columns))
-	for i, c := range t.Columns {
-		names[i] = sqltext.Quote(c.Name)
-	}
 	var compared, listed []string
 	for _, c := range columns {
-		compared = append(compared, names[c])
+		compared = append(compared, sqltext.Quote(t.Columns[c].Name))
 	}
 	var args []any
-	exponent := (bits.Len(uint(len(tuples)-1)) + 1) / 2
-	for i := range 1 << (2 * exponent) {
+	for _, tuple := range repeatedToPowerOfFour(tuples) {
 		var params []string
-		for _, v := range tuples[i%len(tuples)] {
+		for _, v := range tuple {
 			args = append(args, query.Arg(row.MySQL, v))
 			params = append(params, "$"+strconv.Itoa(len(args)))
 		}
 		listed = append(listed, "("+strings.Join(params, ", ")+")")
 	}
-	sql := "SELECT " + strings.Join(names, ", ") + " FROM " + sqltext.QuoteTable(t.Name) +
-		" WHERE (" + strings.Join(compared, ", ") + ") IN (" + strings.Join(listed, ", ") + ")"
+	sql := selectAllSQL(t) + " WHERE (" + strings.Join(compared, ", ") + ") IN (" + strings.Join(listed, ", ") + ")"
 	return feed.Select{Table: t, SQL: sql, Args: args}
+}
+
+func selectAllSQL(t *row.Table) string {
+	names := make([]string, len(t.Columns))
+	for i, c := range t.Columns {
+		names[i] = sqltext.Quote(c.Name)
+	}
+	return "SELECT " + strings.Join(names, ", ") + " FROM " + sqltext.QuoteTable(t.Name)
+}
+
+// repeatedToPowerOfFour fills up a list of tuples, so that few statements are prepared.
+func repeatedToPowerOfFour(tuples []row.Row) []row.Row {
+	exponent := (bits.Len(uint(len(tuples)-1)) + 1) / 2
+	size := 1 << (2 * exponent)
+	return slices.Repeat(tuples, size/len(tuples)+1)[:size]
 }
 
 // selectWithin is Select that fails if the rows take more than some bytes.

@@ -79,10 +79,27 @@ func changedRow(c feed.Change) row.Row {
 	return c.Old
 }
 
+// knows reports whether the past has all changes of a table.
+func (p *past) knows(t *table) bool {
+	return !p.invalid[t.Table] && p.tables.byName[p.conn.d.server.Load().fold(t.Name.Table)] == t
+}
+
+// read selects rows of the snapshot. It stops after more than maxChildren.
+func (p *past) read(ctx context.Context, q feed.Select) ([]row.Row, error) {
+	q.SQL += fmt.Sprintf(" LIMIT %d", maxChildren+1)
+	found, err := p.conn.selectWithin(ctx, q, p.conn.d.opts.MaxTransaction)
+	if len(found) > maxChildren {
+		err = errTooManyChildren
+	}
+	// On MySQL, this frees the table for ALTER TABLE, and keeps the snapshot.
+	_, released := p.conn.ExecContext(ctx, "ROLLBACK TO SAVEPOINT unlocked")
+	return found, errors.Join(err, released)
+}
+
 // children returns the rows that refer to any of some parents, after [past.overlay].
 func (p *past) children(ctx context.Context, ref reference, parents []row.Row) ([]row.Row, error) {
 	child := ref.child
-	if p.invalid[child.Table] || p.tables.byName[p.conn.d.server.Load().fold(child.Name.Table)] != child {
+	if !p.knows(child) {
 		return nil, errNoPast
 	}
 	targets := referencesOf(parents, ref.targets)
@@ -115,16 +132,9 @@ func (p *past) children(ctx context.Context, ref reference, parents []row.Row) (
 }
 
 func (p *past) selectChildren(ctx context.Context, ref reference, targets []row.Row) (children []row.Row, err error) {
-	// On MySQL, this frees the table for ALTER TABLE, and keeps the snapshot.
-	defer func() {
-		_, released := p.conn.ExecContext(ctx, "ROLLBACK TO SAVEPOINT unlocked")
-		err = errors.Join(err, released)
-	}()
 	seen := map[row.Value]bool{} // Two spellings of one reference may be in different chunks.
 	for chunk := range slices.Chunk(targets, maxTuples) {
-		q := selectAmong(ref.child.Table, ref.columns, chunk)
-		q.SQL += fmt.Sprintf(" LIMIT %d", maxChildren+1)
-		found, err := p.conn.selectWithin(ctx, q, p.conn.d.opts.MaxTransaction)
+		found, err := p.read(ctx, selectAmong(ref.child.Table, ref.columns, chunk))
 		if err != nil {
 			return nil, err
 		}

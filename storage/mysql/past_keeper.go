@@ -20,7 +20,7 @@ const (
 )
 
 // pastKeeper has a recent [past] for the decoder of one stream. It takes no connection unless a
-// followed table has a cascading foreign key. It is safe for concurrent use.
+// followed table has a cascading foreign key, or no key. It is safe for concurrent use.
 type pastKeeper struct {
 	s *stream
 
@@ -49,7 +49,7 @@ func (k *pastKeeper) run() {
 
 // renew takes the next snapshot, unless the decoder has yet to pass the last one.
 func (k *pastKeeper) renew() {
-	if len(k.s.d.tables.Load().children) == 0 {
+	if !k.s.d.tables.Load().needsPast() {
 		return
 	}
 	k.mu.Lock()
@@ -124,18 +124,17 @@ func (k *pastKeeper) close() {
 	k.release(k.next)
 }
 
-// children returns the rows that refer to any of some parents, after the changes that an open
-// transaction has so far.
-func (k *pastKeeper) children(open *transaction, ref reference, parents []row.Row) ([]row.Row, error) {
+// ask calls f with the past after the changes that an open transaction has so far.
+func (k *pastKeeper) ask(open *transaction, f func(context.Context, *past) error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.promoteLocked()
 	if k.current == nil {
-		return nil, errNoPast
+		return errNoPast
 	}
 	committed, isComplete := k.s.drain(k.current.window)
 	if !isComplete {
-		return nil, errNoPast
+		return errNoPast
 	}
 	k.current.overlay(committed, open)
 	if k.s.d.maria && k.current.lockedAt.IsZero() {
@@ -144,5 +143,9 @@ func (k *pastKeeper) children(open *transaction, ref reference, parents []row.Ro
 	}
 	ctx, cancel := context.WithTimeout(k.s.life, pastTimeout)
 	defer cancel()
-	return k.current.children(ctx, ref, parents)
+	err := f(ctx, k.current)
+	if errors.Is(err, errNoPast) { // Each change would invalidate the table again until then.
+		k.s.requestRenewal()
+	}
+	return err
 }

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/live/feed"
@@ -21,6 +22,8 @@ type transaction struct {
 	// invalid has the tables whose changes are not known in full.
 	invalid []invalidation
 	lookups int // counts the reads of children
+	// countingTime has been spent in [transaction.checkHasNoEqual].
+	countingTime time.Duration
 	// latest has the changed rows for [transaction.reconcile]. A deleted one is nil.
 	latest map[record]row.Row
 }
@@ -43,9 +46,19 @@ func (tx *transaction) wants(t *table) bool {
 	return !tx.isInvalid(t.Table) || len(tx.tables.children[t]) > 0
 }
 
-// add appends a change. Once the transaction is too large, it invalidates the table instead, so a
-// small change that has come before a large one is still delivered.
+// add appends a change, unless it is that of one among equal rows.
 func (tx *transaction) add(t *table, op feed.Op, old, now row.Row) {
+	if t.Keyless && !tx.isInvalid(t.Table) {
+		if err := tx.checkHasNoEqual(t, feed.Change{Op: op, Old: old, New: now}); err != nil {
+			tx.invalidate(t, "it has no key, and "+err.Error())
+		}
+	}
+	tx.addKnown(t, op, old, now)
+}
+
+// addKnown appends a change. Once the transaction is too large, it invalidates the table instead,
+// so a small change that has come before a large one is still delivered.
+func (tx *transaction) addKnown(t *table, op feed.Op, old, now row.Row) {
 	if tx.isInvalid(t.Table) {
 		return
 	}
