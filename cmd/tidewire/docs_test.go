@@ -181,6 +181,7 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY AUTOINCREMENT, bo
 	CREATE TABLE chat_members (chat INTEGER, user_id TEXT, PRIMARY KEY (chat, user_id));
 	CREATE TABLE chat_messages (id TEXT PRIMARY KEY, chat INTEGER, position INTEGER, author TEXT, body TEXT, created_at TEXT);
 	CREATE TABLE likes (post INTEGER, member TEXT, PRIMARY KEY (post, member));
+	CREATE TABLE activities (id INTEGER PRIMARY KEY, user_id TEXT, subject_type TEXT, subject_id INTEGER);
 	CREATE TABLE countries (id INTEGER PRIMARY KEY, name TEXT);
 	CREATE TABLE files (id INTEGER PRIMARY KEY, owner TEXT, name TEXT, content_hash TEXT);
 	INSERT INTO cards VALUES (1, 7, 'acme', 'ann', 'a,b', 'one', 1, 0, 'x', 'todo', 0)`

@@ -78,8 +78,8 @@ func (tx *transaction) checkHasNoEqual(t *table, change feed.Change) error {
 	})
 }
 
-// countEqual returns the number of rows that equal one, after [past.overlay]. A row that has changed
-// has no equal, or the table would be invalid.
+// countEqual returns the number of rows that equal one, after [past.overlay]. A row that has
+// changed has no equal, or the table would be invalid.
 func (p *past) countEqual(ctx context.Context, t *table, wanted row.Row) (count int, _ error) {
 	if !p.knows(t) {
 		return 0, errNoPast
