@@ -41,7 +41,6 @@ var notRun = map[string]string{
 	"docs/guides/quickstart.md: tidewire dev":                                                                                               "make browser runs it",
 	"docs/guides/quickstart.md: <script type=\"module\">":                                                                                   "js/e2e/dev.test.ts runs it",
 	"docs/guides/quickstart.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                    "TestInitGuideAllowsMovesWithinATenant runs it",
-	"docs/operations/mysql.md: SET PERSIST enforce_gtid_consistency = ON;":                                                                  "it changes the whole server, and doctor prints the same statements",
 	"docs/operations/deploy.md: location / {":                                                                                               "js/e2e/stack.test.ts runs it",
 	"docs/operations/cluster.md: upstream tidewire {":                                                                                       "test/faults/sick_node_linux_test.go has such a round-robin proxy",
 	"docs/reference/query-language.md: condition = condition OR condition | condition AND condition | NOT condition | ( condition ) | test": "a grammar",

@@ -122,18 +122,7 @@ func (s *server) checkLog() (findings []Finding) {
 	need("binlog_format", "ROW", "run: SET PERSIST binlog_format = 'ROW';"+reconnect)
 	need("binlog_row_image", "FULL", "run: SET PERSIST binlog_row_image = 'FULL';"+reconnect)
 	need("binlog_order_commits", "ON", "run: SET PERSIST binlog_order_commits = ON;")
-	need("gtid_mode", "ON", gtidFix(s.variables["gtid_mode"]))
 	return findings
-}
-
-// gtidFix returns the statements that turn GTIDs on. MySQL changes the mode one step at a time.
-func gtidFix(mode string) string {
-	steps := []string{"OFF_PERMISSIVE", "ON_PERMISSIVE", "ON"}
-	fix := "run: SET PERSIST enforce_gtid_consistency = ON;"
-	for _, step := range steps[slices.Index(steps, mode)+1:] {
-		fix += " SET PERSIST gtid_mode = " + step + ";"
-	}
-	return fix
 }
 
 // omits reports whether the lists of binlog_do_db and binlog_ignore_db keep a database from the

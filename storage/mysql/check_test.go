@@ -98,7 +98,7 @@ func TestTablesThatCannotBeFollowed(t *testing.T) {
 
 func TestWrongSettingsAreReportedWithTheirCorrections(t *testing.T) {
 	t.Parallel()
-	server, db := ownServer(t, "--binlog-format=MIXED", "--binlog-row-image=MINIMAL", "--binlog-ignore-db=hidden", "--loose-gtid-mode=OFF")
+	server, db := ownServer(t, "--binlog-format=MIXED", "--binlog-row-image=MINIMAL", "--binlog-ignore-db=hidden")
 	run(t, db, "CREATE DATABASE hidden")
 	address := "mysql://root@" + server.Addr
 	causes := func(database string) (all []string) {
@@ -108,9 +108,6 @@ func TestWrongSettingsAreReportedWithTheirCorrections(t *testing.T) {
 		return all
 	}
 	want := []string{"live queries need binlog_format=ROW, and it is MIXED", "live queries need binlog_row_image=FULL, and it is MINIMAL"}
-	if !isMariaDB(t, db) {
-		want = append(want, "live queries need gtid_mode=ON, and it is OFF")
-	}
 	if got := causes("/shop"); !slices.Equal(got, want) {
 		t.Fatalf("got %q, want %q", got, want)
 	}

@@ -25,24 +25,49 @@ type decoder struct {
 
 	file place // the start of the present file
 	// tx is the present group, or nil.
-	tx *transaction
-	// isStatement means that the present group ends with its first statement.
-	isStatement bool
+	tx   *transaction
+	kind groupKind
+
+	// prepared has the XA transactions that wait for their second group, by their IDs.
+	prepared     map[string]*transaction
+	lastPrepared string
 }
+
+// groupKind says how the present group ends. On MySQL, each is a statementGroup until its first
+// statement is BEGIN or XA START.
+type groupKind uint8
+
+const (
+	statementGroup   groupKind = iota // with its first statement
+	transactionGroup                  // with an XID, COMMIT or ROLLBACK
+	preparingGroup                    // with XA PREPARE
+)
 
 // noForeignKeyChecks is the flag of a rows event whose session has foreign_key_checks=0.
 const noForeignKeyChecks = 2
 
 func newDecoder(s *stream, cascades *pastKeeper) *decoder {
 	server := s.d.server.Load()
-	return &decoder{s: s, server: server, database: server.fold(s.d.config.DBName), cascades: cascades, file: s.start.at.withOffset(0)}
+	return &decoder{
+		s: s, server: server, database: server.fold(s.d.config.DBName), cascades: cascades,
+		file: s.start.at.withOffset(0), prepared: map[string]*transaction{},
+	}
+}
+
+// hasPlace reports false for the events whose positions mean nothing. The server sends those that
+// describe a file ahead of any starting point.
+func hasPlace(event *replication.BinlogEvent) bool {
+	switch event.Header.EventType {
+	case replication.HEARTBEAT_EVENT, replication.HEARTBEAT_LOG_EVENT_V2,
+		replication.FORMAT_DESCRIPTION_EVENT, replication.MARIADB_START_ENCRYPTION_EVENT:
+		return false
+	}
+	return true
 }
 
 // HandleEvent implements [replication.EventHandler]. An error ends the stream.
 func (dec *decoder) HandleEvent(event *replication.BinlogEvent) error {
-	// These have no place of their own: the server sends the format ahead of any starting point.
-	switch event.Header.EventType {
-	case replication.HEARTBEAT_EVENT, replication.HEARTBEAT_LOG_EVENT_V2, replication.FORMAT_DESCRIPTION_EVENT:
+	if !hasPlace(event) {
 		return nil
 	}
 	dec.s.d.feed.lastEvent.Store(time.Now().UnixNano())
@@ -62,16 +87,16 @@ func (dec *decoder) HandleEvent(event *replication.BinlogEvent) error {
 // handle reads an event that ends at a place.
 func (dec *decoder) handle(event *replication.BinlogEvent, at place) error {
 	switch event.Header.EventType {
-	case replication.ANONYMOUS_GTID_EVENT:
-		return errors.New("the log has a transaction without a GTID")
-	case replication.INCIDENT_EVENT, replication.EXECUTE_LOAD_QUERY_EVENT, replication.XA_PREPARE_LOG_EVENT:
+	case replication.XA_PREPARE_LOG_EVENT:
+		return dec.handlePrepare(event.Event, at)
+	case replication.INCIDENT_EVENT, replication.EXECUTE_LOAD_QUERY_EVENT:
 		return fmt.Errorf("the log has an event that cannot be followed: %s", event.Header.EventType)
 	}
 	switch e := event.Event.(type) {
 	case *replication.GTIDEvent, *replication.GtidTaggedLogEvent:
-		dec.begin(true)
+		dec.begin(statementGroup)
 	case *replication.MariadbGTIDEvent:
-		dec.begin(e.IsStandalone())
+		dec.begin(mariaGroupKind(e))
 	case *replication.TransactionPayloadEvent:
 		for _, packed := range e.Events {
 			if err := dec.handle(packed, at); err != nil {
@@ -83,17 +108,27 @@ func (dec *decoder) handle(event *replication.BinlogEvent, at place) error {
 	case *replication.QueryEvent:
 		return dec.handleStatement(string(e.Query), string(e.Schema), at)
 	case *replication.XIDEvent:
-		return dec.commit(at)
+		return dec.commit(groupEnd{at: at, hasXID: true})
 	}
 	return nil
 }
 
-func (dec *decoder) begin(isStatement bool) {
-	dec.tx = &transaction{tables: dec.s.beginGroup(), maxBytes: dec.s.d.opts.MaxTransaction, cascades: dec.cascades}
-	dec.isStatement = isStatement
+func mariaGroupKind(e *replication.MariadbGTIDEvent) groupKind {
+	switch {
+	case e.Flags&mariaPreparedXA != 0:
+		return preparingGroup
+	case e.IsStandalone():
+		return statementGroup
+	}
+	return transactionGroup
 }
 
-func (dec *decoder) commit(at place) error {
+func (dec *decoder) begin(kind groupKind) {
+	dec.tx = &transaction{tables: dec.s.beginGroup(), maxBytes: dec.s.d.opts.MaxTransaction, cascades: dec.cascades}
+	dec.kind = kind
+}
+
+func (dec *decoder) commit(end groupEnd) error {
 	tx := dec.tx
 	if tx == nil {
 		return errors.New("the log has a commit outside a transaction")
@@ -103,36 +138,53 @@ func (dec *decoder) commit(at place) error {
 		dec.s.d.log.Info("rereading the live queries of a table", "table", lost.table.Name.Table, "reason", lost.reason)
 	}
 	changes, bytes := tx.finish()
-	return dec.s.advance(at, changes, bytes)
+	dec.s.recent.add(end)
+	return dec.s.advance(end.at, changes, bytes)
 }
 
-// handleStatement reads transaction control. Any other statement ends the stream if it may concern
-// a followed table: it is DDL, or a write whose session does not log rows.
+// handleStatement reads transaction control, and passes other statements on.
 func (dec *decoder) handleStatement(text, database string, at place) error {
+	isRollback := text == "ROLLBACK" || strings.HasPrefix(text, "ROLLBACK TO ")
 	switch {
+	case dec.tx == nil:
+		return errors.New("the log has a statement outside a group")
 	case text == "BEGIN":
-		dec.isStatement = false
+		dec.kind = transactionGroup
 		return nil
-	case text == "COMMIT":
-		return dec.commit(at)
-	case strings.HasPrefix(text, "SAVEPOINT "):
+	case isRollback && !dec.tx.isEmpty():
+		return errors.New("the log has rows of a followed table that may have been rolled back")
+	case text == "COMMIT", text == "ROLLBACK":
+		return dec.commit(groupEnd{at: at})
+	case isRollback, strings.HasPrefix(text, "SAVEPOINT "):
 		return nil
-	case text == "ROLLBACK", strings.HasPrefix(text, "ROLLBACK TO "), strings.HasPrefix(text, "XA "):
-		return fmt.Errorf("the log has a statement that cannot be followed: %.40s", text)
+	case strings.HasPrefix(text, "XA "):
+		return dec.handleXA(strings.TrimPrefix(text, "XA "), at)
 	}
+	if err := dec.handleChange(text, database); err != nil || dec.kind != statementGroup {
+		return err
+	}
+	return dec.commit(groupEnd{at: at})
+}
+
+// handleChange reads DDL, or a write whose session does not log rows. It ends the stream if that
+// names a followed table. Any other write in the database may reach one through a view, a trigger
+// or a function.
+func (dec *decoder) handleChange(text, database string) error {
 	lower := strings.ToLower(text)
 	namesDatabase := hasName(lower, dec.database)
-	if namesDatabase || dec.server.fold(database) == dec.database {
-		names := dec.s.countStatement().names()
-		if i := slices.IndexFunc(names, func(name string) bool { return hasName(lower, name) }); i >= 0 {
-			return fmt.Errorf("%w: a logged statement names %s", feed.ErrAltered, names[i])
-		}
-		if namesDatabase && hasName(lower, "drop") && (hasName(lower, "database") || hasName(lower, "schema")) {
-			return fmt.Errorf("%w: the database may have been dropped", feed.ErrAltered)
-		}
+	if !namesDatabase && dec.server.fold(database) != dec.database {
+		return nil
 	}
-	if dec.isStatement {
-		return dec.commit(at)
+	names := dec.s.countStatement().names()
+	if i := slices.IndexFunc(names, func(name string) bool { return hasName(lower, name) }); i >= 0 {
+		return fmt.Errorf("%w: a logged statement names %s", feed.ErrAltered, names[i])
+	}
+	mayDrop := hasName(lower, "drop") && (hasName(lower, "database") || hasName(lower, "schema"))
+	if namesDatabase && mayDrop {
+		return fmt.Errorf("%w: the database may have been dropped", feed.ErrAltered)
+	}
+	if dec.kind != statementGroup {
+		dec.tx.invalidateAll("the log has a write without its rows; see binlog_format")
 	}
 	return nil
 }
@@ -191,6 +243,10 @@ func (dec *decoder) handleRows(e *replication.RowsEvent) error {
 	}
 	if int(e.ColumnCount) < len(t.Columns) {
 		return errDescriptionChanged
+	}
+	if dec.kind == preparingGroup {
+		dec.tx.invalidateFamily(t, "an XA transaction has written it")
+		return nil
 	}
 	// A cascade can follow from anything but an insert.
 	cascades := e.Flags&noForeignKeyChecks == 0 && e.Type() != replication.EnumRowsEventTypeInsert

@@ -87,11 +87,6 @@ func (k *pastKeeper) take() (*past, error) {
 	p := &past{conn: c, latest: map[*row.Table]map[row.Value]row.Row{}, invalid: map[*row.Table]bool{}}
 	p.window, p.tables = k.s.openWindow()
 	p.upper, err = k.s.takeSnapshot(ctx, c, p.window)
-	for errors.Is(err, errRetake) {
-		if _, err = c.ExecContext(ctx, "ROLLBACK"); err == nil {
-			p.upper, err = k.s.takeSnapshot(ctx, c, p.window)
-		}
-	}
 	if err == nil {
 		_, err = c.ExecContext(ctx, "SAVEPOINT unlocked")
 	}

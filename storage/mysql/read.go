@@ -100,50 +100,6 @@ func (c *conn) tryBegin(ctx context.Context, s *stream) (fence, error) {
 	return fence{at: at, s: s, upper: upper}, err
 }
 
-const beginSnapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
-
-// awaitCommits waits for the transactions that MySQL is committing, which may be in its log before
-// queries see them. It gives 1 if that takes over a second.
-const awaitCommits = "SELECT WAIT_FOR_EXECUTED_GTID_SET(regexp_replace(@@global.gtid_owned, '#[0-9]+', ''), 1)"
-
-// takeSnapshot begins a snapshot, in one round trip. It moves the start of a window to a place up
-// to which the snapshot includes all transactions, and returns one after which it includes none.
-func (s *stream) takeSnapshot(ctx context.Context, c *conn, w *window) (upper place, err error) {
-	server := s.d.server.Load()
-	findLower := server.statusSQL() + "; " + awaitCommits
-	if s.d.maria {
-		// Outside a transaction, these variables have the last visible commit. Inside, they should
-		// have the place of its snapshot, but a session can get the value of another that asks too.
-		findLower = "SHOW STATUS LIKE 'binlog_snapshot_%'"
-	}
-	rows, err := texts(ctx, c, c.limitSQL(ctx)+findLower+"; "+beginSnapshot+"; "+server.logEndSQL())
-	if err != nil {
-		return 0, err
-	}
-	end, err := parseLogEnd(rows[min(2, len(rows)):])
-	if err != nil {
-		return 0, err
-	}
-	if end.server != s.start.server || end.at < w.from {
-		// The connection or the stream is left over from before a failover, so both end.
-		s.end(errOtherServer)
-		_ = c.Close()
-		return 0, errOtherServer
-	}
-	var lower place
-	switch {
-	case s.d.maria:
-		lower = parsePlace(rows[0][1], rows[1][1])
-	case rows[1][0] == "0":
-		lower = parsePlace(rows[0][0], rows[0][1])
-	}
-	if lower < w.from || lower > end.at {
-		return 0, errRetake
-	}
-	s.narrow(w, lower)
-	return end.at, nil
-}
-
 // finish ends a snapshot. It fails with [feed.ErrAltered] if a followed table may have been altered
 // since its start, because a snapshot lacks the rows of a table that has been swapped in.
 func (c *conn) finish(ctx context.Context, s *stream) error {

@@ -111,12 +111,11 @@ func (d *Database) runStream(ctx context.Context, sink feed.Sink, reason string)
 			return err
 		}
 		cascades = &pastKeeper{s: s}
-		cascades.renew()
 		if link, err = d.replicate(s.life, s.start, newDecoder(s, cascades)); err != nil {
 			s.end(err)
-			cascades.close()
 			return err
 		}
+		cascades.renew() // A snapshot may wait for the decoder.
 		d.feed.set(s)
 		return nil
 	})

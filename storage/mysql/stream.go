@@ -23,6 +23,7 @@ type stream struct {
 	end  context.CancelCauseFunc
 	// renewal wakes the keeper of the past.
 	renewal chan struct{}
+	recent  recentGroups
 
 	mu      sync.Mutex // guards below
 	changed signal
@@ -94,6 +95,7 @@ func (d *Database) newStream(ctx context.Context, number uint64, start logEnd) *
 		d: d, number: number, start: start, renewal: make(chan struct{}, 1),
 		decoded: start.at, windows: map[*window]bool{}, queue: []queued{{}},
 	}
+	s.recent.add(groupEnd{at: start.at})
 	s.life, s.end = context.WithCancelCause(ctx)
 	return s
 }

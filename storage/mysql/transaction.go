@@ -108,6 +108,15 @@ func (tx *transaction) invalidateFamily(t *table, reason string) {
 	}
 }
 
+func (tx *transaction) invalidateAll(reason string) {
+	for _, t := range tx.tables.byName {
+		tx.invalidate(t, reason)
+	}
+}
+
+// isEmpty reports whether the transaction has left all followed tables alone so far.
+func (tx *transaction) isEmpty() bool { return len(tx.changes) == 0 && len(tx.invalid) == 0 }
+
 // update appends the update of a row. If it cascades, it invalidates the descendants.
 func (tx *transaction) update(t *table, old, now row.Row, cascades bool) {
 	if t.KeyOf(old) == t.KeyOf(now) {
