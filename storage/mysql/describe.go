@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/secrets"
@@ -96,10 +97,18 @@ func (d *Database) describe(ctx context.Context, name string) (*table, error) {
 func (d *Database) describeColumns(ctx context.Context, t *table) error {
 	name := t.Name.Table
 	rows, err := texts(ctx, d.pool, `SELECT column_name, data_type, column_type, character_set_name, is_nullable,
-			column_default IS NOT NULL, column_default, extra, privileges
+			column_default IS NOT NULL, column_default, extra, privileges, ordinal_position
 		FROM information_schema.columns WHERE table_schema = database() AND table_name = ? ORDER BY ordinal_position`, name)
 	if err != nil {
 		return err
+	}
+	if len(rows) < countColumns(t.definition) {
+		return d.unreadable(ctx, name)
+	}
+	// The log has a row's cells by position. Only the key that MySQL generates is in neither list.
+	if len(rows) > 0 && rows[len(rows)-1][9] != strconv.Itoa(len(rows)) {
+		return unfit("%s has a column that the server hides; run: SET PERSIST %s = ON; %s", name,
+			"show_gipk_in_create_table_and_information_schema", "Then restart Tidewire.")
 	}
 	for _, r := range rows {
 		column, kind, declared, charset := r[0], r[1], r[2], r[3]
@@ -131,6 +140,10 @@ func (d *Database) describeColumns(ctx context.Context, t *table) error {
 	}
 	return nil
 }
+
+// countColumns returns the number of columns in a definition. Unlike information_schema, that also
+// has those for which the user lacks a grant.
+func countColumns(definition string) int { return strings.Count(definition, "\n  \"") }
 
 // defaultSQL returns a column's default as an expression. MariaDB reports one, and MySQL reports a
 // constant without its quotes.
