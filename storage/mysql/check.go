@@ -65,7 +65,7 @@ func (d *Database) checkSettings(ctx context.Context) ([]Finding, error) {
 		return nil, connectError(d.config, err)
 	}
 	d.server.Store(s)
-	findings := slices.Concat(s.checkVersion(), d.checkPrimary(ctx, s), s.checkLog())
+	findings := slices.Concat(s.checkVersion(), s.checkPrimary(ctx, d.pool), s.checkLog())
 	status, err := texts(ctx, d.pool, s.statusSQL())
 	if number(err) == errPrivilege {
 		return append(findings, d.missingGrant(ctx)), nil
@@ -92,16 +92,25 @@ func (s *server) checkVersion() []Finding {
 
 // checkPrimary refuses a replica. A writable server that also replicates from another one serves
 // if it logs what it receives.
-func (d *Database) checkPrimary(ctx context.Context, s *server) []Finding {
-	isReplica := s.variables["read_only"] == "ON" || s.variables["innodb_read_only"] == "ON"
-	if !isReplica && s.variables["log_slave_updates"] != "ON" && s.variables["log_replica_updates"] != "ON" {
-		sources, _ := texts(ctx, d.pool, "SHOW REPLICA STATUS") // MariaDB shows it only with a further grant.
-		isReplica = len(sources) > 0
-	}
-	if !isReplica {
+func (s *server) checkPrimary(ctx context.Context, db querier) []Finding {
+	isOn := func(name string) bool { return s.variables[name] == "ON" }
+	const cause = "the server is a replica, or read-only"
+	switch {
+	case isOn("read_only"), isOn("innodb_read_only"):
+		return []Finding{refusal(CodeReplica, cause, "connect to the primary")}
+	case isOn("log_slave_updates"), isOn("log_replica_updates"):
 		return nil
+	case isOn("wsrep_on"):
+		const fix = "add log_slave_updates to [mysqld] in my.cnf, and restart the server"
+		return []Finding{refusal(CodeBinaryLog, "the log omits the writes of other Galera nodes", fix)}
 	}
-	return []Finding{refusal(CodeReplica, "the server is a replica, or read-only", "connect to the primary")}
+	// MariaDB shows the first only with a further grant. The second counts its appliers that run.
+	sources, _ := texts(ctx, db, "SHOW REPLICA STATUS")
+	appliers, _ := texts(ctx, db, "SHOW GLOBAL STATUS LIKE 'Slaves_running'")
+	if len(sources) > 0 || len(appliers) > 0 && appliers[0][1] != "0" {
+		return []Finding{refusal(CodeReplica, cause, "connect to the primary")}
+	}
+	return nil
 }
 
 func (s *server) checkLog() (findings []Finding) {

@@ -22,6 +22,8 @@ type table struct {
 	*row.Table
 	// definition is the result of SHOW CREATE TABLE. It tells whether the description is current.
 	definition string
+	// created is the time of its creation, by which it differs from an equal table that replaces it.
+	created string
 	stored     []storedColumn // one for each column
 	// parents are the foreign keys by which changes of other tables change this one.
 	parents []foreignKey
@@ -44,6 +46,17 @@ func (d *Database) definition(ctx context.Context, name string) (string, error) 
 	return nextKey.ReplaceAllString(rows[0][1], ""), nil
 }
 
+// isCurrent reports whether a table has been neither altered nor created again.
+func (d *Database) isCurrent(ctx context.Context, t *table) (bool, error) {
+	definition, err := d.definition(ctx, t.Name.Table)
+	if err != nil || definition != t.definition {
+		return false, err
+	}
+	rows, err := texts(ctx, d.pool, `SELECT create_time FROM information_schema.tables
+		WHERE table_schema = database() AND table_name = ?`, t.Name.Table)
+	return len(rows) > 0 && rows[0][0] == t.created, err
+}
+
 // unreadable returns the error for a table without a grant. The server does not say whether such a
 // table exists.
 func (d *Database) unreadable(ctx context.Context, name string) error {
@@ -61,8 +74,8 @@ func (d *Database) describe(ctx context.Context, name string) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := texts(ctx, d.pool, `SELECT table_name, table_type, engine FROM information_schema.tables
-		WHERE table_schema = database() AND table_name = ?`, name)
+	rows, err := texts(ctx, d.pool, `SELECT table_name, table_type, engine, create_time
+		FROM information_schema.tables WHERE table_schema = database() AND table_name = ?`, name)
 	if err != nil {
 		return nil, err
 	}
@@ -79,6 +92,7 @@ func (d *Database) describe(ctx context.Context, name string) (*table, error) {
 		return nil, unfit("%s uses %s; it needs InnoDB: run: ALTER TABLE %s ENGINE=InnoDB;", name, engine, backticked(name))
 	}
 	t := &table{Table: &row.Table{Name: row.Name{Schema: schema, Table: name}, Engine: row.MySQL}, definition: definition}
+	t.created = rows[0][3]
 	if err := d.describeColumns(ctx, t); err != nil {
 		return nil, err
 	}

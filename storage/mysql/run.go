@@ -15,9 +15,13 @@ import (
 
 // feedState has the present stream. It is safe for concurrent use.
 type feedState struct {
+	watchPeriod time.Duration // zero means defaultWatchPeriod
+
 	isRunning atomic.Bool
 	streams   atomic.Uint64 // counts them
 	lastEvent atomic.Int64  // when the decoder last got an event, in Unix nanoseconds
+	// mayBeLoading lasts from a change that the log has not shown until [stream.lookAtLoad] resets.
+	mayBeLoading atomic.Bool
 
 	mu      sync.Mutex // guards below
 	changed signal
@@ -75,6 +79,9 @@ func (d *Database) Run(ctx context.Context, sink feed.Sink) error {
 			return ctx.Err()
 		}
 		reason = err.Error()
+		if errors.Is(err, errDescriptionChanged) {
+			d.feed.mayBeLoading.Store(true)
+		}
 		isMigration := errors.Is(err, feed.ErrAltered)
 		if isMigration || time.Since(began) > delay.Max {
 			failures = 0
@@ -125,6 +132,7 @@ func (d *Database) runStream(ctx context.Context, sink feed.Sink, reason string)
 	var workers sync.WaitGroup
 	workers.Go(func() { s.deliver(sink, reason) })
 	workers.Go(cascades.run)
+	workers.Go(s.watch)
 	s.end(link.wait(s.life))
 	link.close()
 	workers.Wait()

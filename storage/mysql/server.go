@@ -12,7 +12,8 @@ type server struct{ variables map[string]string }
 
 const serverVariables = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'version_comment', 'log_bin',
 	'binlog_format', 'binlog_row_image', 'binlog_order_commits', 'read_only', 'innodb_read_only',
-	'log_slave_updates', 'log_replica_updates', 'innodb_native_foreign_keys', 'lower_case_table_names');
+	'log_slave_updates', 'log_replica_updates', 'innodb_native_foreign_keys',
+	'lower_case_table_names', 'wsrep_on');
 	SHOW SESSION STATUS LIKE 'Ssl_cipher'`
 
 func describeServer(ctx context.Context, db querier) (*server, error) {

@@ -23,9 +23,7 @@ func TestFencesAreExactWhileCommitsAreInFlight(t *testing.T) {
 	}
 	server, db := ownServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF",
 		"--performance-schema=OFF", "--binlog-group-commit-sync-delay=3000")
-	run(t, db, items+`CREATE TABLE notes (id int) ENGINE=MyISAM; CREATE TABLE others (id int);
-		CREATE USER reader@'127.0.0.1'; GRANT SELECT ON shop.* TO reader@'127.0.0.1';
-		GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO reader@'127.0.0.1'`)
+	run(t, db, items+reader+"CREATE TABLE notes (id int) ENGINE=MyISAM; CREATE TABLE others (id int)")
 	adapter := openAdapter(t, mysql.Options{URL: "mysql://reader@" + server.Addr + "/shop"})
 	table, err := adapter.Table(t.Context(), public("items"))
 	must(t, err)
