@@ -31,7 +31,7 @@ type decoder struct {
 	// prepared has the XA transactions that wait for their second group, by their IDs.
 	prepared     map[string]*transaction
 	lastPrepared string
-	checkedIDs map[*table]uint64 // see [decoder.checkTable]
+	checkedIDs   map[*table]uint64 // see [decoder.checkTable]
 }
 
 // groupKind says how the present group ends. On MySQL, each is a statementGroup until its first
@@ -52,7 +52,7 @@ func newDecoder(s *stream, cascades *pastKeeper) *decoder {
 	return &decoder{
 		s: s, server: server, database: server.fold(s.d.config.DBName), cascades: cascades,
 		file: s.start.at.withOffset(0), prepared: map[string]*transaction{},
-checkedIDs: map[*table]uint64{},
+		checkedIDs: map[*table]uint64{},
 	}
 }
 

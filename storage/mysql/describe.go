@@ -22,9 +22,9 @@ type table struct {
 	*row.Table
 	// definition is the result of SHOW CREATE TABLE. It tells whether the description is current.
 	definition string
-	// created is the time of its creation, by which it differs from an equal table that replaces it.
+	// created is the time of its creation, which tells it from an equal table that replaces it.
 	created string
-	stored     []storedColumn // one for each column
+	stored  []storedColumn // one for each column
 	// parents are the foreign keys by which changes of other tables change this one.
 	parents []foreignKey
 }

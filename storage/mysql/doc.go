@@ -4,8 +4,9 @@
 // # The feed
 //
 // The adapter stores neither a position nor a history of the schema. A stream begins at the end of
-// the log, and ends when its connection is lost or a logged statement names a followed table. The
-// next stream describes the tables again, and begins with [feed.Sink.Reset].
+// the log, and ends when its connection is lost, a logged statement names a followed table, or
+// [stream.watch] finds what the log does not show. The next stream describes the tables again, and
+// begins with [feed.Sink.Reset].
 //
 // A decoder reads the log, and runs ahead of the sink through a queue of [Options.MaxTransaction]
 // bytes. It waits while that is full. If the sink takes nothing for ten seconds, the stream ends.

@@ -32,16 +32,21 @@ func (p place) offset() uint64 { return uint64(p) & (1<<offsetBits - 1) }
 // withOffset returns another place in the same file.
 func (p place) withOffset(offset uint32) place { return p - place(p.offset()) + place(offset) }
 
-// position puts the number of a stream first, because the next one may follow another server.
-func (p place) position(stream uint64) feed.Position {
-	return feed.Position(fmt.Sprintf("%08x%016x", stream, uint64(p)))
-}
+// position is the same on all nodes. A reset leads to an earlier one if another server has taken
+// over.
+func (p place) position() feed.Position { return feed.Position(fmt.Sprintf("%016x", uint64(p))) }
 
 // logEnd is the end of a server's log at one time.
 type logEnd struct {
 	server string // see [server.identitySQL]
 	file   string
 	at     place
+}
+
+// earlier returns the end that the log had when it ended at a place.
+func (e logEnd) earlier(at place) logEnd {
+	base := e.file[:strings.LastIndex(e.file, ".")]
+	return logEnd{server: e.server, file: fmt.Sprintf("%s.%06d", base, at>>offsetBits), at: at}
 }
 
 var errNoLog = errors.New("mysql: the server keeps no binary log")

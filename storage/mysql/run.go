@@ -44,11 +44,16 @@ func (f *feedState) currentOrNext() (*stream, <-chan struct{}) {
 	return f.stream, nil
 }
 
+// last returns the last stream, which may have ended, or nil.
+func (f *feedState) last() *stream {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.stream
+}
+
 // lastDecoded returns how far the last stream has come, or zero.
 func (f *feedState) lastDecoded() place {
-	f.mu.Lock()
-	s := f.stream
-	f.mu.Unlock()
+	s := f.last()
 	if s == nil || s.life.Err() == nil {
 		return 0
 	}
@@ -117,6 +122,7 @@ func (d *Database) runStream(ctx context.Context, sink feed.Sink, reason string)
 		if s, err = d.beginStream(ctx); err != nil {
 			return err
 		}
+		s.queueTruncations(d.feed.last())
 		cascades = &pastKeeper{s: s}
 		if link, err = d.replicate(s.life, s.start, newDecoder(s, cascades)); err != nil {
 			s.end(err)
@@ -168,7 +174,8 @@ func (d *Database) beginStream(ctx context.Context) (*stream, error) {
 	if !maps.Equal(before.byName, after.byName) {
 		return nil, fmt.Errorf("%w while the feed began", feed.ErrAltered)
 	}
-	return d.newStream(ctx, d.feed.streams.Add(1), start), nil
+	d.feed.streams.Add(1)
+	return d.newStream(ctx, start), nil
 }
 
 // Probe implements [feed.Database].

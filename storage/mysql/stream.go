@@ -15,9 +15,8 @@ import (
 // and probes. It is safe for concurrent use.
 type stream struct {
 	// Set by newStream, then read-only.
-	d      *Database
-	number uint64
-	start  logEnd
+	d     *Database
+	start logEnd
 	// life ends with the stream. Its cause says why.
 	life context.Context
 	end  context.CancelCauseFunc
@@ -50,9 +49,10 @@ const (
 
 // queued is a transaction for the sink. Without one, it stands for the reset.
 type queued struct {
-	tx    *feed.Tx
-	bytes int
-	after place // the sink has everything up to here while this is the first in the queue
+	tx      *feed.Tx
+	resetTo place
+	bytes   int
+	after   place // the sink has everything up to here while this is the first in the queue
 }
 
 // window collects the transactions that are decoded after a place, up to a size.
@@ -90,14 +90,22 @@ var (
 	errOtherServer = errors.New("mysql: another server has taken over, or the binary log was reset")
 )
 
-func (d *Database) newStream(ctx context.Context, number uint64, start logEnd) *stream {
+func (d *Database) newStream(ctx context.Context, start logEnd) *stream {
 	s := &stream{
-		d: d, number: number, start: start, renewal: make(chan struct{}, 1),
-		decoded: start.at, windows: map[*window]bool{}, queue: []queued{{}},
+		d: d, start: start, renewal: make(chan struct{}, 1),
+		decoded: start.at, windows: map[*window]bool{}, queue: []queued{{resetTo: start.at}},
 	}
 	s.recent.add(groupEnd{at: start.at})
 	s.life, s.end = context.WithCancelCause(ctx)
 	return s
+}
+
+// beginWith puts some changes behind the reset of a stream that has not begun. Their position is
+// the stream's start, so every read includes them, and the reset must be just before that.
+func (s *stream) beginWith(changes []feed.Change) {
+	at := s.start.at
+	tx := &feed.Tx{Position: at.position(), ID: uint64(at), Changes: changes}
+	s.queue = []queued{{resetTo: at - 1}, {tx: tx}}
 }
 
 // await waits until isDone, which is called with the lock, returns true. It returns errEnded if the
@@ -229,7 +237,7 @@ func (s *stream) advance(to place, changes []feed.Change, bytes int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(changes) > 0 {
-		tx := &feed.Tx{Position: to.position(s.number), ID: uint64(to), Changes: changes}
+		tx := &feed.Tx{Position: to.position(), ID: uint64(to), Changes: changes}
 		s.queue = append(s.queue, queued{tx: tx, bytes: bytes, after: s.decoded})
 		s.queuedBytes += bytes
 		for w := range s.windows {
@@ -272,7 +280,7 @@ func (s *stream) deliver(sink feed.Sink, reason string) {
 	for s.await(context.Background(), takeNext) == nil {
 		switch {
 		case next.tx == nil:
-			sink.Reset(s.start.at.position(s.number), reason)
+			sink.Reset(next.resetTo.position(), reason)
 		case !acceptsInvalidate && hasInvalidation(next.tx):
 			sink.Reset(next.tx.Position, "the log lacks the rows of a transaction, or they are too many")
 		default:

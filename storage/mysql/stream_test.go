@@ -20,7 +20,7 @@ func TestTheDecoderWaitsForAStalledSinkOnlyForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 100
 		d := &Database{opts: Options{MaxTransaction: limit}}
-		s := d.newStream(t.Context(), 1, logEnd{})
+		s := d.newStream(t.Context(), logEnd{})
 		sink := stalledSink{make(chan struct{})}
 		defer close(sink.proceed)
 		defer s.end(nil)

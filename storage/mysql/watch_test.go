@@ -29,7 +29,7 @@ func TestFeedLeavesAServerThatIsNoLongerThePrimary(t *testing.T) {
 		follow = "CHANGE MASTER TO MASTER_HOST = '127.0.0.1'"
 	}
 	for demote, promote := range map[string]string{
-		"SET GLOBAL read_only = ON":            "SET GLOBAL read_only = OFF",
+		"SET GLOBAL read_only = ON":           "SET GLOBAL read_only = OFF",
 		follow + "; START REPLICA SQL_THREAD": "STOP REPLICA; RESET REPLICA ALL",
 	} {
 		run(t, db, demote)
@@ -45,6 +45,7 @@ func TestFeedLeavesAServerThatIsNoLongerThePrimary(t *testing.T) {
 
 // Only new connections lead to the second server, as after a change in the DNS.
 func TestFeedFollowsItsAddressToAnotherServer(t *testing.T) {
+	testenv.Rare(t)
 	t.Parallel()
 	former, formerDB := ownServer(t)
 	next, nextDB := ownServer(t)

@@ -19,6 +19,7 @@ import (
 // PostgreSQL's feed delivers a deletion only once. So the deletions that a store has not taken go
 // to a table, the journal, which a node reads whenever its feed begins. Whoever has written or read
 // a page removes it when the store has all of it. SQLite needs no journal, since it has its log.
+// MySQL has none.
 
 const (
 	journalColumns = "id text PRIMARY KEY, scope text NOT NULL, page text NOT NULL"
@@ -50,7 +51,7 @@ func (l *Ledger) journalTable() owntable.Table {
 }
 
 func (l *Ledger) hasJournal(rule *followedRule) bool {
-	return !l.opts.Keepers[rule.Kind].isInMemory() && !l.onSQLite()
+	return !l.opts.Keepers[rule.Kind].isInMemory() && l.opts.Database.Engine() == row.PostgreSQL
 }
 
 func (l *Ledger) journalLocked(scope string) *journal {

@@ -44,7 +44,7 @@ type Link struct {
 type Options struct {
 	Engine   rowcheck.Engine
 	Database feed.Database
-	// Keepers has the keeper of each kind that retains data. Nil turns the ledger off.
+	// Keepers has the keeper of each kind whose data the ledger protects.
 	Keepers map[string]*Keeper
 	// Timeout bounds the revision of one record.
 	Timeout time.Duration

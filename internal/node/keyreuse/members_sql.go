@@ -56,6 +56,10 @@ func sumWithKey(ctx context.Context, s feed.Snapshot, in rowcheck.Membership, ke
 	rows := selectWithKey(in, key, columns, maxSummed+1)
 	_, names := project(in.Table, columns)
 	aggregate := "sum(hashtextextended(ROW(" + names + ")::text, 0))::text"
+	if in.Table.Engine == row.MySQL {
+		hash := "conv(left(sha2(json_array(" + names + "), 256), 15), 16, 10)"
+		aggregate = "CAST(sum(CAST(" + hash + " AS UNSIGNED)) AS CHAR)"
+	}
 	if in.Table.Engine == row.SQLite { // It has no hash function, so it returns a line for each row.
 		var values []string
 		for _, column := range rows.Table.Columns {

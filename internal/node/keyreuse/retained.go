@@ -36,7 +36,7 @@ type Generation struct {
 // CheckRetained denies the data of a name if it was kept for a deleted row with another audience.
 // It is called when the first [rowguard.Hold.Sync] has said yes.
 func (l *Ledger) CheckRetained(ctx context.Context, h *rowguard.Hold, name string) (Generation, error) {
-	if h == nil || l.opts.Keepers == nil {
+	if h == nil || l.opts.Keepers[h.Rule().Kind] == nil {
 		return Generation{}, nil
 	}
 	rule := h.Rule()
@@ -125,7 +125,7 @@ func errRecord(cause error) error {
 // NoteRetained says that a name has new data, so that the record of its row is revised unless it is
 // verified. It does not block. rule may be nil.
 func (l *Ledger) NoteRetained(rule *rowguard.Rule, name string) {
-	if rule == nil {
+	if rule == nil || l.opts.Keepers[rule.Kind] == nil {
 		return
 	}
 	key := rule.KeyOf(name)

@@ -107,7 +107,7 @@ func TestMySQLRefusesDataUnderAKeyThatMayComeBack(t *testing.T) {
 	declare(refused, "projects", false)
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
-	const want = "MySQL has no check of reused keys: set never_reused: true"
+	const want = "MySQL has no full check of reused keys: set never_reused: true"
 	if err := refused.Run(ctx); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got the error %v, want %q", err, want)
 	}
@@ -117,5 +117,94 @@ func TestMySQLRefusesDataUnderAKeyThatMayComeBack(t *testing.T) {
 		if status, text := n.request("GET", "/v1/objects/owner.7/log", "ann", ""); status != http.StatusOK || !strings.Contains(text, "first") {
 			t.Errorf("the object of a row of %s: %d %s", table, status, text)
 		}
+	}
+}
+
+const chats = `CREATE TABLE chats (id integer AUTO_INCREMENT PRIMARY KEY, user_id text);`
+
+const replyPath = "/v1/durable-streams/reply.1"
+
+func startChats(t *testing.T, db *app.Database, visible string) *node {
+	return startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) {
+		row := &tidewire.RowGuard{Entity: "chat"}
+		history := &tidewire.History{}
+		check(t, n.Entity(tidewire.Entity{Name: "chat", From: "chats", Visible: visible}),
+			n.DurableStream("reply.{id}", tidewire.DurableStreamOptions{Guard: tidewire.Authenticated, Row: row}),
+			n.Channel("chat.{id}", tidewire.ChannelOptions{
+				Guard: tidewire.Authenticated, Row: row, History: history,
+			}))
+	})
+}
+
+// readReply returns the first response that is not a retryable error.
+func (n *node) readReply(user string) (text string) {
+	testenv.Eventually(n.t, "the stream is served or refused", func() bool {
+		var status int
+		status, text = n.request("GET", replyPath, user, "")
+		return status < http.StatusInternalServerError
+	})
+	return text
+}
+
+// All statements are sent at once, so that the new row is inserted before the feed begins again.
+func TestMySQLWithholdsTheDataOfATruncatedTable(t *testing.T) {
+	t.Parallel()
+	const ofBob = "INSERT INTO chats (user_id) VALUES ('bob')"
+	for name, c := range map[string]struct {
+		statements, reader string
+		isWithheld         bool
+	}{
+		"truncated":     {"TRUNCATE chats;" + ofBob, "bob", true},
+		"created again": {"DROP TABLE chats;" + chats + ofBob, "bob", true},
+		"behind another migration": {
+			"ALTER TABLE chats ADD title text; TRUNCATE TABLE chats;" + ofBob, "bob", true,
+		},
+		"restored": {"DROP TABLE chats;" + chats + "INSERT INTO chats VALUES (1, 'ann')", "ann", false},
+		"migrated and moved": {
+			"ALTER TABLE chats ADD title text, FORCE; UPDATE chats SET user_id = 'bob'", "bob", false,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := openMySQL(t)
+			db.Exec(chats + "INSERT INTO chats (user_id) VALUES ('ann')")
+			n := startChats(t, db, "user_id = $actor.id")
+			n.mustRequest("PUT", replyPath, `"of ann"`)
+			n.wantRead("ann", replyPath, "of ann")
+			n.connect("ann").subscribe("chat.1", "")
+			n.publish("chat.1", "of ann")
+
+			db.Exec(c.statements)
+			if text := n.readReply(c.reader); strings.Contains(text, "of ann") == c.isWithheld {
+				t.Errorf("the stream: %s", text)
+			}
+			reader := n.connect(c.reader)
+			reader.subscribe("chat.1", `,"since":{"last":10}`)
+			n.publish("chat.1", "later")
+			if !c.isWithheld {
+				reader.wantData(`"of ann"`)
+			}
+			reader.wantData(`"later"`)
+		})
+	}
+}
+
+// The rows are equal, so only their members tell them apart. Those are too many to be listed.
+func TestMySQLComparesTheMembersOfAReseededRow(t *testing.T) {
+	t.Parallel()
+	const seed = `INSERT INTO chats VALUES (1, NULL); INSERT INTO members (project_id, user_id)
+		WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 300)
+		SELECT 1, 'u' || i FROM n; INSERT INTO members (project_id, user_id) VALUES (1, '%s')`
+	for member, want := range map[string]string{"ann": "secret", "eve": "deleted row"} {
+		t.Run(member, func(t *testing.T) {
+			db := openMySQL(t)
+			db.Exec(chats + "INSERT INTO projects (id) VALUES (1);" + fmt.Sprintf(seed, "ann"))
+			n := startChats(t, db, "id IN (SELECT project_id FROM members WHERE user_id = $actor.id)")
+			n.mustRequest("PUT", replyPath, `"secret"`)
+			n.wantRead("ann", replyPath, "secret")
+			db.Exec("TRUNCATE members; TRUNCATE chats;" + fmt.Sprintf(seed, member))
+			if text := n.readReply(member); !strings.Contains(text, want) {
+				t.Errorf("the stream: %s, want %q", text, want)
+			}
+		})
 	}
 }

@@ -18,7 +18,7 @@ const evesProject = `DELETE FROM members WHERE project_id = 7; DELETE FROM proje
 func TestNewRowGetsNoHistoryOfADeletedOne(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		if app.OnMySQL() {
-			t.Skip("MySQL has no ledger")
+			t.Skip("the fixture promises MySQL that keys are never reused")
 		}
 		n := start(t, db, tidewire.Options{})
 		n.connect("ann").subscribe("log.7", "")
@@ -56,7 +56,7 @@ func TestNewRowGetsNoHistoryOfADeletedOne(t *testing.T) {
 func TestOlderHistoryBelongsToThePresentRow(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		if app.OnMySQL() {
-			t.Skip("MySQL has no ledger")
+			t.Skip("the fixture promises MySQL that keys are never reused")
 		}
 		options := tidewire.Options{Streams: stream.NewMemory(stream.MemoryOptions{})}
 		earlier := startWith(t, db.Open(app.OpenOptions{}), options, func(n *tidewire.Node) {

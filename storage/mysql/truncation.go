@@ -1,0 +1,138 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/live/row"
+)
+
+// A table that is truncated or created again gives its keys to new rows, which must not get the
+// data that was kept for the old ones. Such a statement ends a stream, or follows one that has. So
+// each stream begins with a search of the statements since the last one, and delivers a
+// [feed.Truncate] for the tables that they have emptied.
+
+// searchTimeout bounds the search, for which the feed waits.
+const searchTimeout = 3 * time.Second
+
+// truncationSearch is an [eventReader] that finds the emptied tables up to a place.
+type truncationSearch struct {
+	server    *server
+	database  string
+	followed  []string
+	file, end place
+	emptied   map[string]bool
+}
+
+// queueTruncations gives a stream that has not begun its first transaction, if tables have been
+// emptied since the former stream. former may be nil.
+func (s *stream) queueTruncations(former *stream) {
+	if former == nil || former.start.server != s.start.server {
+		return
+	}
+	from := former.decodedSoFar()
+	if from >= s.start.at {
+		return
+	}
+	server, tables := s.d.server.Load(), s.d.tables.Load()
+	search := &truncationSearch{
+		server: server, database: s.d.config.DBName, followed: tables.names(), end: s.start.at,
+		emptied: map[string]bool{},
+	}
+	ctx, cancel := context.WithTimeout(s.life, searchTimeout)
+	defer cancel()
+	link, err := s.d.replicate(ctx, s.start.earlier(from), search)
+	if err == nil {
+		err = link.wait(ctx)
+		link.close()
+	}
+	if !errors.Is(err, errEnded) {
+		s.d.log.Warn("a TRUNCATE since the last reset may have been missed", "error", err)
+	}
+	var truncations, invalidations []feed.Change
+	for name := range search.emptied {
+		described := &row.Table{Name: row.Name{Schema: schema, Table: name}, Engine: row.MySQL}
+		if t := tables.byName[server.fold(name)]; t != nil {
+			described = t.Table
+		}
+		truncations = append(truncations, feed.Change{Op: feed.Truncate, Table: described})
+		// The table may have rows again.
+		invalidations = append(invalidations, feed.Change{Op: feed.Invalidate, Table: described})
+	}
+	if len(truncations) > 0 {
+		s.beginWith(slices.Concat(truncations, invalidations))
+	}
+}
+
+func (*truncationSearch) decodeRows(*replication.RowsEvent, []byte) error { return nil }
+
+// HandleEvent implements [replication.EventHandler]. It returns errEnded at the end of the search.
+func (ts *truncationSearch) HandleEvent(event *replication.BinlogEvent) error {
+	if !hasPlace(event) {
+		return nil
+	}
+	at := ts.file.withOffset(event.Header.LogPos)
+	switch e := event.Event.(type) {
+	case *replication.RotateEvent: // The server begins with one.
+		at = placeOf(string(e.NextLogName), e.Position)
+		ts.file = at
+	case *replication.QueryEvent:
+		for _, name := range ts.emptiedBy(string(e.Query), string(e.Schema)) {
+			ts.emptied[name] = true
+		}
+	}
+	if at >= ts.end {
+		return errEnded
+	}
+	return nil
+}
+
+// emptiedBy returns the followed tables that a statement truncates or drops. It takes the database
+// in which the statement has run.
+func (ts *truncationSearch) emptiedBy(statement, database string) (tables []string) {
+	tokens := sqltext.Significant(statement, sqltext.SQLite)
+	skip := func(words ...string) bool {
+		isAhead := len(tokens) > len(words) &&
+			slices.EqualFunc(tokens[:len(words)], words, sqltext.Token.Is)
+		if isAhead {
+			tokens = tokens[len(words):]
+		}
+		return isAhead
+	}
+	isSame := func(a, b string) bool { return ts.server.fold(a) == ts.server.fold(b) }
+	switch {
+	case skip("drop", "database"), skip("drop", "schema"):
+		skip("if", "exists")
+		if isSame(tokens[0].Text, ts.database) {
+			return ts.followed
+		}
+		return nil
+	case skip("drop", "table"), skip("truncate", "table"), skip("truncate"),
+		skip("create", "or", "replace", "table"):
+		skip("if", "exists")
+	default:
+		return nil
+	}
+	for {
+		in := database
+		if len(tokens) > 2 && tokens[1].Is(".") {
+			in = tokens[0].Text
+			tokens = tokens[2:]
+		}
+		for _, name := range ts.followed {
+			if isSame(in, ts.database) && isSame(tokens[0].Text, name) {
+				tables = append(tables, name)
+			}
+		}
+		tokens = tokens[1:]
+		if !skip(",") {
+			return tables
+		}
+	}
+}
