@@ -145,6 +145,8 @@ func checkTimes(t *testing.T, db *mysqlApp, s *running, zone *time.Location) {
 	// The server's clock skips 02:30 on that day.
 	wantIDs(`"id":10`, "span", "--input", `{"from":"2027-03-14T00:30:00Z","to":"2027-03-14T02:30:00Z"}`)
 	wantIDs(`"id":11`, "span", "--input", `{"from":"2027-03-14T02:30:00Z","to":"2027-03-14T03:30:00Z"}`)
+	// In Berlin, the span begins at the second 02:10, which is after the first 02:30.
+	wantIDs(`"id":17`, "span", "--input", `{"from":"2027-10-31T01:10:00Z","to":"2027-10-31T02:00:00Z"}`)
 
 	wantStored := func(at string, present ...string) {
 		t.Helper()
