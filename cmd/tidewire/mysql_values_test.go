@@ -149,3 +149,15 @@ func TestMySQLRefusesEscapedBackslashes(t *testing.T) {
 		wantConfigError(t, err, `write 'App\User'`)
 	}
 }
+
+func TestMySQLRefusesPagesInTheOrderOfASet(t *testing.T) {
+	t.Parallel()
+	db := newMySQLApp(t, "CREATE TABLE votes (id int PRIMARY KEY, tags set('z','a'), mood enum('z','a?'))")
+	for _, column := range []string{"tags", "mood"} {
+		const query = "\nentities: [{name: vote, from: votes}]\n" +
+			"queries: [{name: q, entity: vote, order: %s, page: {size: 5}, guard: public}]\n"
+		yaml := "database: " + db.url + fmt.Sprintf(query, column) + openConfig
+		_, _, err := tw(t, nil, "serve", "-c", writeConfig(t, yaml))
+		wantConfigError(t, err, "column "+column+" is a SET")
+	}
+}

@@ -141,6 +141,10 @@ func (q *Query) checkCursor(keys []row.OrderKey) error {
 			return fmt.Errorf("column %s is hidden, and a cursor would reveal it: show it, or order by another", c.Name)
 		case c.Type.Kind == row.JSON || c.Type.Kind == row.Array:
 			return fmt.Errorf("column %s is %s, which cannot be in a cursor", c.Name, c.Type.Kind)
+		case q.dialect().NumberedEnums && (c.Type.Name == "set" || c.Type.Name == "enum"):
+			// The database sorts it by position, but would compare it with a cursor as a text.
+			return fmt.Errorf("column %s is a SET, or an ENUM with a ? or an emoji in a label, "+
+				"which cannot be in a cursor: order by another", c.Name)
 		}
 	}
 	return nil
@@ -189,10 +193,6 @@ func (c *compiler) past(k row.OrderKey, o op, null bool) *node {
 		o = o.flipped()
 	}
 	n, typ := leaf(o), col.Type
-	if c.q.dialect().NumberedEnums && (typ.Name == "set" || typ.Name == "enum") {
-		c.fail(0, "pages cannot follow the order of %s, a SET or an ENUM with a ? or an emoji in a label; "+
-			"order by another column", col.Name)
-	}
 	if k.Bytes {
 		typ = typ.InBytes()
 	}
