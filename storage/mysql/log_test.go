@@ -40,7 +40,7 @@ func TestLoggedStatementsThatNameNoFollowedTable(t *testing.T) {
 // transaction it has not seen.
 func TestTransactionsOfSeveralPhases(t *testing.T) {
 	t.Parallel()
-	server, db := ownServer(t)
+	server, db := ownServer(t, "--loose-gtid-mode=OFF", "--loose-enforce-gtid-consistency=OFF")
 	db.SetMaxOpenConns(1) // A prepared transaction may belong to its session.
 	run(t, db, items+`CREATE DATABASE other; CREATE TABLE other.items (id int PRIMARY KEY);
 		CREATE TABLE other.notes (id int) ENGINE=MyISAM`)
