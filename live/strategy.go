@@ -102,7 +102,7 @@ func kindOf(q *query.Query) planKind {
 		return aggregatedPlan
 	case len(q.InnerTables()) > 0, plans.Of(q).Clock != nil, plans.Of(q).Search != nil && !q.Evaluable():
 		return dependentPlan
-	case q.Class == query.Rerun:
+	case q.Class == query.Rerun, !q.ExactFilter():
 		return evaluatedPlan
 	}
 	return plainPlan

@@ -199,7 +199,7 @@ func (w *window) counts(source row.Row, matches query.Truth) query.Truth {
 	switch {
 	case w.totals.Has(group):
 		return matches
-	case !plan.OrdersByGroup(w.q.Order):
+	case !plan.OrdersByGroup(w.q.Order), plan.FoldsAny():
 		return query.Unknown // The group may exist, with totals that were not read.
 	case w.knows(group):
 		return matches // The group would have been read, so it is new.

@@ -12,8 +12,9 @@ import (
 )
 
 // evaluated is the strategy of a query over one table whose filter or order only the database can
-// decide. It applies the jobs that cannot move a row. For the others it has the database evaluate
-// the changed rows, or else read the result, at most once in [Options.Debounce].
+// decide, for all rows or for some. It applies the jobs that memory decides. For the others it has
+// the database evaluate the changed rows, or else read the result, at most once in
+// [Options.Debounce].
 type evaluated struct{ plain }
 
 func (evaluated) decide(_ *Entry, w *window, _ job, touches []touch, missing gaps) ([]touch, outcome) {

@@ -35,7 +35,8 @@ export function ordersAsJavaScript({ type, collation = 'c' }: ColumnType, text: 
 }
 
 /** Whether the database takes different texts for equal, such as `A` and `a`, or 1.0 and 1.00. */
-function hasLooseEquality({ type, collation = 'c' }: ColumnType): boolean {
+function hasLooseEquality({ type, collation = 'c', loose = false }: ColumnType): boolean {
+  if (loose) return true
   return ['numeric', 'opaque'].includes(type) || ['nocase', 'rtrim', 'custom'].includes(collation)
 }
 
@@ -182,9 +183,10 @@ export class Translation {
 
   #like(column: string, pattern: string, name: 'like' | 'ilike'): AnyFilter {
     const ignoresCase = name === 'ilike'
-    const texts = searchTexts(pattern, { ignoresCase, type: this.#types.get(column), most: this.#spellings })
+    const type = this.#types.get(column)
+    const texts = searchTexts(pattern, { ignoresCase, type, most: this.#spellings })
     const filter = anyOf(texts.map((text) => ({ [column]: text ? { contains: text } : { not: null } })))
     const isWhole = texts.some((text) => pattern === `%${text}%`) && !/[σςΣ]/.test(pattern)
-    return ignoresCase && isWhole ? filter : this.#widened(filter)
+    return ignoresCase && isWhole && !type?.loose ? filter : this.#widened(filter)
   }
 }

@@ -234,3 +234,25 @@ describe('against a naive evaluator', () => {
       }
     }))
 })
+
+describe('a test that follows a collation of MySQL', () => {
+  const columns = { status: { type: 'text', collation: 'locale' } }
+  const cases: [PredicateNode, string | null, Truth][] = [
+    [{ op: '=', value: 'open' }, 'open', true],
+    [{ op: '=', value: 'open' }, 'done', false],
+    [{ op: '=', value: 'open' }, null, null],
+    [{ op: '=', value: 'open' }, 'Open ', undefined],
+    [{ op: '=', value: 'open' }, 'ópen', undefined],
+    [{ op: '=', value: 'é' }, 'é', true],
+    [{ op: '<>', value: 'open' }, 'OPEN', undefined],
+    [{ op: 'in', values: [{ value: 'Open' }, { value: 'open' }] }, 'open', true],
+    [{ op: 'not in', values: [{ value: 'open' }] }, 'done', true],
+    [{ op: 'like', value: 'op%' }, 'open', true],
+    [{ op: 'like', value: 'op%' }, 'OPEN', undefined],
+    [{ op: 'like', value: 'op%' }, 'done', false],
+  ]
+  test.each(cases)('%j for %j is %j', (node, status, want) => {
+    const where = { ...node, column: 'status', exact: false, loose: true }
+    expect(match({ engine: 'mysql', columns, where }, {}, { status })).toBe(want)
+  })
+})

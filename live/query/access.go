@@ -22,13 +22,26 @@ type Access struct {
 	// Columns are the columns that Keys are made of. If it is empty, there are no keys.
 	Columns []int
 	// Keys are the combinations of values that the row may have in Columns. The values are
-	// canonical ([row.Canonical] with the collation of the column); NULL stands for IS NULL.
-	Keys [][]row.Value
+	// those of [Foldings.Key]; NULL stands for IS NULL.
+	Keys     [][]row.Value
+	Foldings Foldings
 	// Range is a range on one more column, in which the row's value must be as well.
 	Range *Range
 	// Whole means that the condition is the whole predicate: every row that meets it matches. The
 	// query then has no other Access.
 	Whole bool
+}
+
+// Foldings says how each column of an [Access] is folded. Conditions share an index only if these
+// are equal too.
+type Foldings [maxKeyColumns]row.Folding
+
+// Key returns the value under which an index has a cell of the i-th column.
+func (f Foldings) Key(i int, column *row.Column, v row.Value) row.Value {
+	if f[i] != row.FoldsNothing {
+		return f[i].Key(v)
+	}
+	return row.Canonical(v, column.Type.Collation)
 }
 
 // Range is the values of one column between two ends, in the order of [row.Compare] with the
@@ -56,7 +69,7 @@ func (a *Access) Holds(t *row.Table, r row.Row) bool {
 	}
 	return len(a.Columns) == 0 || slices.ContainsFunc(a.Keys, func(key []row.Value) bool {
 		for i, c := range a.Columns {
-			if row.Canonical(r[c], t.Columns[c].Type.Collation) != key[i] {
+			if a.Foldings.Key(i, &t.Columns[c], r[c]) != key[i] {
 				return false
 			}
 		}
@@ -200,8 +213,9 @@ func (q *Query) buildAccess(branches [][]*node, leaves map[*node]*bound) []Acces
 
 // choice is the values that one column may have.
 type choice struct {
-	column int
-	values []row.Value
+	column  int
+	values  []row.Value
+	folding row.Folding
 }
 
 // conjunctionAccess chooses the condition for a conjunction: equal values if there are any, and a
@@ -223,18 +237,22 @@ func (q *Query) conjunctionAccess(conj []*node, leaves map[*node]*bound) (a Acce
 			}
 			continue
 		}
-		if tests++; !b.exact {
+		tests++
+		keys := b.keys
+		if b.folding != row.FoldsNothing {
+			keys = b.foldedKeys
+		} else if !b.exact {
 			continue
 		}
-		if b.bare && q.Table.Columns[b.col].Type.Collation != row.C {
+		if !b.exact || b.bare && q.Table.Columns[b.col].Type.Collation != row.C {
 			tests++ // keys follow the collation of the column, so they may find more rows
 		}
-		if values, ok := b.keys(); ok {
+		if values, ok := keys(); ok {
 			if len(values) == 0 {
 				return a, false
 			}
 			if (len(values) <= maxKeys || q.sparse) && !slices.ContainsFunc(choices, func(c choice) bool { return c.column == b.col }) {
-				choices = append(choices, choice{b.col, values})
+				choices = append(choices, choice{b.col, values, b.folding})
 				continue
 			}
 		}
@@ -281,7 +299,8 @@ func (q *Query) keyAccess(choices []choice) Access {
 	choices = choices[:n]
 	slices.SortFunc(choices, func(x, y choice) int { return x.column - y.column })
 	a := Access{Keys: [][]row.Value{nil}}
-	for _, c := range choices {
+	for i, c := range choices {
+		a.Foldings[i] = c.folding
 		a.Columns = append(a.Columns, c.column)
 		collation := q.Table.Columns[c.column].Type.Collation
 		var next [][]row.Value
@@ -317,7 +336,7 @@ func (b *bound) keys() ([]row.Value, bool) {
 
 // narrow returns the range that a leaf allows, or nil.
 func (b *bound) narrow(t *row.Table) *Range {
-	if b.col2 >= 0 {
+	if b.col2 >= 0 || !b.exact {
 		return nil
 	}
 	g := &Range{Column: b.col, Collation: t.Columns[b.col].Type.Collation}

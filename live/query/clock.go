@@ -36,7 +36,7 @@ func (c *compiler) clock(now, column syntax.Operand) syntax.Operand {
 	default:
 		k.format = timeformat.Of(col)
 		k.reader = timeformat.ReaderOf(col)
-		c.instants += bit(k.reader != nil)
+		c.twoReadings += bit(k.reader != nil)
 		if k.reader != nil && k.reader.Texts {
 			c.needsFullSyntax(now.Pos, "a time in the text column "+col.Name, "use a DATETIME column")
 		}

@@ -21,7 +21,8 @@ func (q *Query) clockOf(n *node) (k clock, ok bool) {
 // timedLeaf writes a leaf, which may depend on the clock.
 //
 // Nothing tells whether another row in a scalar subquery gives access or takes it. So if such a
-// subquery may meet unreadable times, the leaf has to hold both with and without their rows.
+// subquery may meet unreadable times, the leaf has to hold both with and without their rows. The
+// same goes for other spellings of a text: see [reading].
 func (w *writer) timedLeaf(n *node) {
 	write := w.leaf
 	if k, ok := w.q.clockOf(n); ok {
@@ -49,7 +50,7 @@ func (w *writer) timedLeaf(n *node) {
 	w.text(")")
 }
 
-// timedScalar returns a scalar subquery within terms that reads values as instants, or nil.
+// timedScalar returns a scalar subquery within terms that has two readings, or nil.
 func (q *Query) timedScalar(terms ...int) *subquery {
 	for _, i := range terms {
 		if i < 0 {
@@ -60,7 +61,7 @@ func (q *Query) timedScalar(terms ...int) *subquery {
 			if inner, isTerm := part.(int); isTerm {
 				sub = q.timedScalar(inner)
 			}
-			if sub != nil && sub.readsInstants {
+			if sub != nil && sub.hasTwoReadings {
 				return sub
 			}
 		}

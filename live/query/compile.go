@@ -118,12 +118,15 @@ type node struct {
 	collate  row.Collation
 	sub      *subquery
 	search   *PredicateSearch
-	guard    *node  // in a guarded statement, the node is evaluated only where this holds
-	optional bool   // the list has the values of a watch, and allows every row if they are unknown
-	bytes    bool   // text is compared by its bytes, as in [row.OrderKey]
-	asKey    bool   // the equality is exact whatever the collation: see [compiler.joinsLoosely]
-	ofInput  bool   // in an admission, this IS NOT NULL stands for the comparison with an input
-	role     string // of a constant: in a statement it holds only under this role
+	guard    *node // in a guarded statement, the node is evaluated only where this holds
+	optional bool  // the list has the values of a watch, and allows every row if they are unknown
+	bytes    bool  // text is compared by its bytes, as in [row.OrderKey]
+	asKey    bool  // the equality is exact whatever the collation: see [compiler.joinsLoosely]
+	ofInput  bool  // in an admission, this IS NOT NULL stands for the comparison with an input
+	collated bool  // text is compared by its collation: see [compiler.collate]
+	reading  reading
+	folding  row.Folding // of a collated leaf that memory decides for most rows
+	role     string      // of a constant: in a statement it holds only under this role
 	// clock is set if col2 is the clock and [Sets] can decide the leaf. Such a leaf is exact only
 	// in a watch, so that elsewhere a row is routed to a result whatever the time is.
 	clock *clockTest
@@ -204,9 +207,14 @@ type compiler struct {
 	inWatch bool
 	// denies means that an odd number of NOT EXISTS and NOT IN are around the current text.
 	denies bool
-	// instants counts the comparisons that read stored values as instants.
-	instants  int
-	admission *admission // nil for an ordinary query
+	// scalars counts the scalar subqueries around the current text.
+	scalars int
+	// inRelated means that the current text is a some or a none of a filter.
+	inRelated bool
+	// twoReadings counts the comparisons for which a scalar subquery is written twice: those that
+	// read stored values as instants, and those with a [reading].
+	twoReadings int
+	admission   *admission // nil for an ordinary query
 
 	// For the query of an include.
 	root             *Query
@@ -331,7 +339,7 @@ func (c *compiler) test(t syntax.Test, not bool) *node {
 	case "any":
 		return c.contains(t, not)
 	case "like", "ilike":
-		return c.like(t, not)
+		return c.collate(c.like(t, not))
 	case "distinct":
 		if o := t.Args[0]; c.q.dialect().DynamicTypes && (o.Kind == syntax.IsTrue || o.Kind == syntax.IsFalse) {
 			c.fail(o.Pos, "SQLite reads this as a test of truth: write 1 or 0")
@@ -470,7 +478,7 @@ func (c *compiler) in(t syntax.Test, not bool) *node {
 	if err := typ.Equatable(); err != nil {
 		return c.rerun(n, "column %s: %v", t.Left.Text, err)
 	}
-	return c.withInstants(n)
+	return c.withInstants(c.collate(n))
 }
 
 // contains compiles value = ANY (column).
@@ -550,7 +558,7 @@ func (c *compiler) bareArg(o syntax.Operand, t row.Type) arg {
 
 // compare compiles a comparison or IS [NOT] DISTINCT FROM.
 func (c *compiler) compare(left syntax.Operand, o op, right syntax.Operand) *node {
-	return c.withInstants(c.compareAsStored(left, o, right))
+	return c.withInstants(c.collate(c.compareAsStored(left, o, right)))
 }
 
 // compareAsStored is [compiler.compare] for callers that need a single leaf.

@@ -31,6 +31,10 @@
 // text at a NUL byte, has no default escape character, and matches no blob. A column of numbers
 // that stands alone is true when it is not zero. TRUE and FALSE are 1 and 0.
 //
+// MySQL: a test of text follows the column's collation, unless it compares a key or a match would
+// grant access. For some pairs of texts the matcher then only says "may match": see
+// [Bound.Decides].
+//
 // # What is refused
 //
 // Compile refuses:

@@ -17,7 +17,8 @@ import (
 //	(owner = $1 AND bytes(owner) = bytes($1))
 //
 // An index serves the first half, and the second decides. A negation needs only the second. < and >
-// keep the column's collation, as ORDER BY does, and memory never decides them for such a text.
+// keep the column's collation, as ORDER BY does, and memory never decides them for such a text. A
+// collated leaf has only the first half: see [compiler.collate].
 
 // needsExactForm reports whether the database's own comparison of a term differs from memory's.
 func (w *writer) needsExactForm(term int) bool {
@@ -30,6 +31,9 @@ func (w *writer) needsExactForm(term int) bool {
 
 // comparedType returns the type by which the operands of a leaf are compared.
 func (w *writer) comparedType(n *node) row.Type {
+	if w.isCollated(n) {
+		return row.Type{Kind: row.Opaque} // The database's own operators compare it.
+	}
 	if w.needsExactForm(n.col2) {
 		return w.q.terms[n.col2].Type
 	}
@@ -115,7 +119,7 @@ func (w *writer) exactList(n *node) {
 	for i := range values {
 		rows[i] = values[i : i+1]
 	}
-	w.among([]int{n.col}, rows, n.op == opNotIn)
+	w.among([]int{n.col}, rows, n.op == opNotIn, w.isCollated(n))
 }
 
 // padded repeats the last element of a list up to a round length. Each length is a statement of its
@@ -131,7 +135,7 @@ func padded[T any](list []T) []T {
 }
 
 // among writes the test that some terms have, or do not have, the values of one of the tuples.
-func (w *writer) among(terms []int, tuples []row.Row, not bool) {
+func (w *writer) among(terms []int, tuples []row.Row, not, collated bool) {
 	if len(tuples) == 0 {
 		w.truth(row.BoolValue(not))
 		return
@@ -159,6 +163,10 @@ func (w *writer) among(terms []int, tuples []row.Row, not bool) {
 		return "(" + lines[0] + ")" + operator + "((" + strings.Join(lines[1:], "), (") + "))"
 	}
 	switch {
+	case collated && not:
+		w.text(test(loose, " NOT IN "))
+	case collated:
+		w.text(test(loose, " IN "))
 	case not:
 		w.text(test(exact, " NOT IN "))
 	case hasText:
@@ -168,7 +176,8 @@ func (w *writer) among(terms []int, tuples []row.Row, not bool) {
 	}
 }
 
-// exactLike writes a LIKE that tells accents apart, and also case unless the leaf folds it.
+// exactLike writes a LIKE. Unless the leaf is collated, it tells accents apart, and also case
+// unless the leaf folds it.
 func (w *writer) exactLike(n *node) {
 	text, pattern := w.sides(n)
 	if n.escape == "" { // The database always has an escape character, so the pattern escapes it.
@@ -176,7 +185,9 @@ func (w *writer) exactLike(n *node) {
 	}
 	escape := " ESCAPE " + sqltext.Literal(cmp.Or(n.escape, `\`))
 	characters := func(sql string) string {
-		sql = fmt.Sprintf(w.q.dialect().AsCharacters, sql)
+		if !w.isCollated(n) {
+			sql = fmt.Sprintf(w.q.dialect().AsCharacters, sql)
+		}
 		if n.fold {
 			return "lower(" + sql + ")"
 		}
@@ -186,7 +197,7 @@ func (w *writer) exactLike(n *node) {
 	switch {
 	case n.op == opNotLike:
 		w.text("NOT (", exact, ")")
-	case n.fold:
+	case n.fold, w.isCollated(n):
 		w.text(exact)
 	default: // An index can serve the first half.
 		w.text("(", text, " LIKE ", pattern, escape, " AND ", exact, ")")

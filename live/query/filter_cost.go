@@ -44,7 +44,9 @@ func (q *Query) filterColumns() (all []offered.Column) {
 	add := func(include string, f *filterable) {
 		for _, name := range slices.Sorted(maps.Keys(f.columns)) {
 			column := f.columns[name].Column
-			all = append(all, offered.Column{Column: column, Include: include, Described: columnOf(column.Type)})
+			described := columnOf(column.Type)
+			described.Loose = f.columns[name].folding != row.FoldsNothing
+			all = append(all, offered.Column{Column: column, Include: include, Described: described})
 		}
 	}
 	if own := q.offer.filter; own != nil {

@@ -34,7 +34,8 @@ func (f *filterable) names() string {
 
 type filterColumn struct {
 	row.Column
-	sql string // names it in a condition
+	sql     string      // names it in a condition
+	folding row.Folding // of its equality
 }
 
 type sortColumn struct {
@@ -144,7 +145,8 @@ func (c *compiler) offerColumn(to *filterable, entity string, t *row.Table, show
 		return err
 	}
 	to.table = t
-	to.columns = with(to.columns, name, filterColumn{column, qualifier + sqltext.Quote(name)})
+	sql, folding := qualifier+sqltext.Quote(name), c.shownFolding(tableColumn{t, i})
+	to.columns = with(to.columns, name, filterColumn{column, sql, folding})
 	return nil
 }
 

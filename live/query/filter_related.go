@@ -63,5 +63,7 @@ func (c *compiler) related(o syntax.Operand, not bool) *node {
 	outer := c.scope
 	c.scope = &scope{aliases: []string{"parent"}, sources: outer.sources}
 	defer func() { c.scope = outer }()
+	c.inRelated = true
+	defer func() { c.inRelated = false }()
 	return c.node(test, not)
 }

@@ -45,6 +45,8 @@ type PredicateColumn struct {
 	Labels    []string `json:"labels,omitempty"`    // of an enum, in their order
 	// 32: cells and parameters are rounded to that (Math.fround), literals are not
 	Bits int `json:"bits,omitempty"`
+	// Loose means that a filter on the column may match other spellings. Only offers have it.
+	Loose bool `json:"loose,omitempty"`
 }
 
 // PredicateNode is one node of the tree.
@@ -60,6 +62,9 @@ type PredicateNode struct {
 	Escape string           `json:"escape,omitempty"`
 	Fold   bool             `json:"fold,omitempty"`
 	Exact  *bool            `json:"exact,omitempty"` // absent means true
+	// Loose marks a test that is not exact only because it follows [row.FoldsCase], or less. Older
+	// clients ignore the mark, and leave the test to the server.
+	Loose bool `json:"loose,omitempty"`
 	// Inner describes a simple subquery, once for each entity over its table.
 	Inner []InnerRows `json:"inner,omitempty"`
 	// Search describes an expression that is a text search, unless it is negated.
@@ -219,6 +224,7 @@ func (q *Query) describeLeaf(n *node) *PredicateNode {
 	}
 	if !exact {
 		out.Exact = &exact
+		out.Loose = n.folding == row.FoldsPadding || n.folding == row.FoldsCase
 	}
 	switch n.op {
 	case opTrue, opFalse, opIsNull, opNotNull:

@@ -54,6 +54,7 @@ func (c *compiler) entityRule(label, condition string, s *source, pos int) *node
 	}
 	in := scopeOf(s)
 	in.args = map[string]syntax.Operand{}
+	defer c.enterEntity()()
 	c.entityRules++
 	defer func() { c.entityRules-- }()
 	defer func(outer int) { c.negationsAroundRule = outer }(c.negationsAroundRule)

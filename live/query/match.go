@@ -63,13 +63,15 @@ type boundTest struct {
 	// byLocale marks a contains of ASCII text that is inexact only because a locale folds the case.
 	byLocale bool
 	collate  row.Collation
-	null     bool  // the list has a NULL
-	known    Truth // of opConst
-	boolean  bool  // the column holds Bool values
+	folding  row.Folding // as in node
+	null     bool        // the list has a NULL
+	known    Truth       // of opConst
+	boolean  bool        // the column holds Bool values
 	col      int
 	col2     int
 	value    row.Value
 	like     *like.Pattern
+	caseless *like.Pattern // of a collated LIKE: the same pattern, but in any case
 	clock    *clockTest
 }
 
@@ -152,6 +154,7 @@ func (in values) bind(n *node) (b *bound, err error) {
 		return b, nil
 	}
 	b.boolean = !n.dynamic && !(n.nonzero && n.op == opTrue)
+	b.folding = n.folding
 	switch n.op {
 	case opExists, opNotExists:
 		b.sub, err = in.bindSubquery(n.sub)
@@ -205,9 +208,12 @@ func (in values) bind(n *node) (b *bound, err error) {
 			return nil, fmt.Errorf("%w: parameter %s: %w", ErrInput, n.arg.param, err)
 		}
 		b.like.Cut = n.dynamic
-		b.byLocale = n.byLocale && n.arg.substring && isASCII(b.value.Text())
+		b.byLocale = n.byLocale && n.arg.substring && row.FoldsCase.Knows(b.value.Text())
+		if n.folding != row.FoldsNothing {
+			b.caseless, err = like.Compile(b.value.Text(), n.escape, true)
+		}
 	}
-	return b, nil
+	return b, err
 }
 
 func (in values) bindList(n *node, b *bound) error {
@@ -259,7 +265,8 @@ func (b *bound) setList(values []row.Value) {
 
 // Match evaluates the predicate for a row. All columns in [Query.Filter] must be known. If the
 // predicate makes the query Rerun, conditions that cannot be decided count as true: True then means
-// that the row may match, and any other result that it does not. Match allocates nothing.
+// that the row may match, and any other result that it does not. So do collated tests: see
+// [Bound.Decides]. Match allocates nothing.
 func (b *Bound) Match(r row.Row) Truth { return b.where.eval(r) }
 
 func (b *bound) eval(r row.Row) Truth {
@@ -283,8 +290,11 @@ func (b *bound) eval(r row.Row) Truth {
 	case opConst:
 		return b.known
 	}
-	if !b.exact {
+	if !b.exact && b.folding == row.FoldsNothing {
 		return truth(!b.byLocale || b.containsInASCII(r[b.col]) != False)
+	}
+	if !b.exact && b.isUndecided(r) {
+		return True
 	}
 	v := &r[b.col]
 	if b.clock != nil {

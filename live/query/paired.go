@@ -33,7 +33,8 @@ func (n *Nested) pairedNode(from *node) *node {
 	switch {
 	case slices.Contains(to.kids, nil):
 		return nil
-	case from.leaf() && !from.exact: // [Bound.Match] takes it for true as well.
+	case from.leaf() && !from.exact && from.folding == row.FoldsNothing:
+		// [Bound.Match] takes it for true as well.
 		return conjunction(nil)
 	case slices.ContainsFunc(from.list, ofParent):
 		return nil

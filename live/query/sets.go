@@ -152,6 +152,10 @@ func (e *evaluation) holds(b *bound) Truth {
 		return truth(b.clock.holds(e.terms[b.col], e.now()) == True)
 	case b.byLocale:
 		return b.containsInASCII(e.terms[b.col])
+	case b.folding != row.FoldsNothing:
+		if b.isUndecided(e.terms) {
+			return Unknown
+		}
 	case !b.exact && b.op != opConst:
 		return Unknown
 	}

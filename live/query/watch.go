@@ -25,6 +25,9 @@ type Watch struct {
 
 	source *source
 	sets   []setParam
+	// collated has the columns that a collated join has equated to others. What is known of those
+	// holds for them only by the collation.
+	collated row.Mask
 }
 
 // setParam is a list parameter that holds one column of an earlier watch.
@@ -260,12 +263,16 @@ func (q *Query) restrict(w *Watch, facts []*node, known map[int]int) *node {
 		for _, f := range facts {
 			a, left := known[f.col]
 			b, right := known[f.col2]
-			if !q.joins(f) || left == right {
-				continue
-			}
 			other, col := f.col2, a
 			if right {
 				other, col = f.col, b
+			}
+			isCollated := left != right && f.op == opEq && f.col2 >= 0 && w.collatesLike(col, q, f)
+			if left == right || !q.joins(f) && !isCollated {
+				continue
+			}
+			if isCollated {
+				w.collated = w.collated.With(col)
 			}
 			known[other], grown = col, true
 			defer delete(known, other)
@@ -281,7 +288,7 @@ func (q *Query) restrict(w *Watch, facts []*node, known map[int]int) *node {
 				either.kids = append(either.kids, q.restrict(w, implied(kid, nil), known))
 			}
 			parts = append(parts, either)
-		} else if n := q.localLeaf(w.source, f, known); n != nil {
+		} else if n := q.localLeaf(w, f, known); n != nil {
 			parts = append(parts, n)
 		}
 	}
@@ -291,12 +298,27 @@ func (q *Query) restrict(w *Watch, facts []*node, known map[int]int) *node {
 	return conjunction(parts)
 }
 
+// collatesLike reports whether a leaf follows the collation that a column of the watch has.
+func (w *Watch) collatesLike(column int, q *Query, n *node) bool {
+	name := w.source.table.Columns[column].Type.CollationName
+	has := func(term int) bool { return term < 0 || q.terms[term].Type.CollationName == name }
+	return n.folding != row.FoldsNothing && has(n.col) && has(n.col2)
+}
+
+// adopt returns a leaf that was taken from a joined column, in the form that holds for the watch.
+func (w *Watch) adopt(n *node) *node {
+	if w.collated.Has(n.col) {
+		n.collateAs(w.source.table.Columns[n.col].Type.Folding)
+	}
+	return n
+}
+
 // unrestricted is the constant TRUE, which most branches of a rule are for most tables. It is
 // shared, so no finished watch has it.
 var unrestricted = conjunction(nil)
 
-// localLeaf rewrites a leaf for the table of a source. It returns nil if that is not possible.
-func (q *Query) localLeaf(s *source, f *node, known map[int]int) *node {
+// localLeaf rewrites a leaf for the table of a watch. It returns nil if that is not possible.
+func (q *Query) localLeaf(w *Watch, f *node, known map[int]int) *node {
 	if f.sub != nil {
 		return nil
 	}
@@ -306,8 +328,9 @@ func (q *Query) localLeaf(s *source, f *node, known map[int]int) *node {
 			continue
 		}
 		local, ok := known[col]
-		transfers := (f.op == opEq || f.op == opIn) && f.col2 < 0 && f.exact && !f.bare && !f.asKey
-		if !ok || q.terms[col].source != s && !transfers {
+		transfers := (f.op == opEq || f.op == opIn) && f.col2 < 0 && !f.bare && !f.asKey &&
+			(f.exact || w.collatesLike(local, q, f))
+		if !ok || q.terms[col].source != w.source && !transfers {
 			return nil
 		}
 		columns[i] = local
@@ -317,6 +340,10 @@ func (q *Query) localLeaf(s *source, f *node, known map[int]int) *node {
 	n.col2 = columns[1]
 	n.guard = nil // it names the terms of the outer query
 	n.role = ""   // a watch is not read under the role
+	n.reading = oneReading
+	if f.col >= 0 && q.terms[f.col].source != w.source {
+		return w.adopt(&n)
+	}
 	return &n
 }
 
@@ -332,8 +359,8 @@ func (q *Query) inSet(w *Watch, col, other int) *node {
 	if !slices.Contains(w.sets, p) {
 		w.sets = append(w.sets, p)
 	}
-	return &node{
+	return w.adopt(&node{
 		op: opIn, col: col, col2: -1, byList: true, optional: true, exact: true, arg: arg{param: p.name, typ: wide(t.Type)},
 		collate: t.Type.Collation, dynamic: isDynamic(t.Type),
-	}
+	})
 }

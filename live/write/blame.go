@@ -62,7 +62,8 @@ func (r *run) outcomeOf(q *query.Query, record row.Row) conditionOutcome {
 		return conditionUndecided
 	case b.Match(record) != query.True:
 		return conditionFails
-	case q.Class == query.Rerun || len(q.Watches()) > 0: // only the database can confirm the match
+	case q.Class == query.Rerun || len(q.Watches()) > 0 || !b.Decides(record):
+		// Only the database can confirm the match.
 		return conditionUndecided
 	}
 	return conditionHolds

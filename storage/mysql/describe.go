@@ -111,7 +111,7 @@ func (d *Database) describe(ctx context.Context, name string) (*table, error) {
 func (d *Database) describeColumns(ctx context.Context, t *table) error {
 	name := t.Name.Table
 	rows, err := texts(ctx, d.pool, `SELECT column_name, data_type, column_type, character_set_name, is_nullable,
-			column_default IS NOT NULL, column_default, extra, privileges, ordinal_position
+			column_default IS NOT NULL, column_default, extra, privileges, ordinal_position, collation_name
 		FROM information_schema.columns WHERE table_schema = database() AND table_name = ? ORDER BY ordinal_position`, name)
 	if err != nil {
 		return err
@@ -132,6 +132,10 @@ func (d *Database) describeColumns(ctx context.Context, t *table) error {
 			kind = "json"
 		}
 		c := row.Column{Name: column, Type: typeOf(kind, declared), NotNull: !isNullable}
+		if c.Type.Kind == row.Text {
+			c.Type.CollationName = r[10]
+			c.Type.Folding = foldingOf(r[10])
+		}
 		switch {
 		case !strings.Contains(privileges, "select"):
 			return d.unreadable(ctx, name)

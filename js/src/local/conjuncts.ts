@@ -11,7 +11,7 @@ import { cached } from './record-set.js'
 import { searchFor, wordsOf } from './words.js'
 
 export interface Conjunct {
-  /** Equal for tests that select the same rows. Only exact tests and named subqueries have one. */
+  /** Equal for tests that select the same rows. Exact, loose and named tests have one. */
   readonly _text: string | undefined
   /** It comes from the entity's rule. */
   readonly _isRule: boolean
@@ -52,7 +52,7 @@ function spelled(node: PredicateNode, params: Columns): unknown[] {
 function conjunct(node: PredicateNode, where: Predicate, params: Columns): Conjunct {
   const leaves = leavesOf(node)
   const isExact = leaves.every(({ exact }) => exact !== false)
-  const isComparable = leaves.every(({ exact, id }) => exact !== false || id)
+  const isComparable = leaves.every(({ exact, id, loose }) => exact !== false || id || loose)
   const isOpaque = leaves.some(({ op, search }) => /(set|expression|contains)$/.test(op) && !search)
   const named = leaves.flatMap(({ column, other, search }) => [column, other, ...(search?.columns ?? [])])
   const columns = [...new Set(named)].filter((column) => column !== undefined)

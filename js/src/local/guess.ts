@@ -44,7 +44,8 @@ function relax(node: PredicateNode, where: Predicate, params: Columns, row: Colu
     const found = folded(text, where, node.column).includes(folded(part, where, node.column))
     return { op: 'const', value: text !== null && part !== null && found === (node.op === 'substring') }
   }
-  return { ...node, exact: true, ...(node.args && { args: node.args.map((arg) => relax(arg, where, params, row)) }) }
+  const args = node.args?.map((arg) => relax(arg, where, params, row))
+  return { ...node, exact: true, loose: false, ...(args && { args }) }
 }
 
 /** Like `match`, but also evaluates tests that depend on the locale, such as ILIKE. */

@@ -44,6 +44,8 @@ export interface PredicateNode extends PredicateValue {
   readonly fold?: boolean
   /** False: only the database can tell. */
   readonly exact?: boolean
+  /** The test is inexact only because MySQL may match other spellings of a text. */
+  readonly loose?: boolean
   /** Of an expression that finds the words of a parameter in some columns. */
   readonly search?: { readonly columns: readonly string[]; readonly param: string }
   /** Of a subquery over one table: the entities of that table. */
@@ -111,6 +113,15 @@ export function differInForm(cell: unknown, time: unknown): boolean {
   return isTime(time) && (typeof cell === 'number' || isTime(cell)) && formOf(cell) !== formOf(time)
 }
 
+/** Whether a text is ASCII, without the control characters that collations ignore. */
+const isPlain = (text: string) => /^[ -~\t\n\r]*$/.test(text)
+
+/** Whether a collation of MySQL may take two texts for equal. */
+function mayBeRespelled(a: unknown, b: unknown): boolean {
+  const folded = (text: unknown) => String(text).trimEnd().toLowerCase()
+  return !isPlain(`${a}${b}`) || folded(a) === folded(b)
+}
+
 type Members = Readonly<Record<string, unknown>>
 
 /** Whether a row meets a condition under the given parameters. */
@@ -126,7 +137,7 @@ export function match(predicate: Predicate, params: Members, row: Members): Trut
   function evaluate(node: PredicateNode): Truth {
     const { op, args = [] } = node
     if (op === 'and' || op === 'or') return joined(op === 'or', args.map(evaluate))
-    if (node.exact === false) return
+    if (node.exact === false && !node.loose) return
     // Each test has its negation, which is unknown where it is.
     const test = op === '<>' ? '=' : op === 'false' ? 'true' : op.replace('not ', '')
     const truth = leaf(test, node)
@@ -143,6 +154,7 @@ export function match(predicate: Predicate, params: Members, row: Members): Trut
       if (cell === null || json === null) return null
       // Only the server knows which columns of SQLite hold times, and so compare as instants.
       if (sqlite && other === undefined && differInForm(cell, json)) return
+      if (node.loose && cell !== json && mayBeRespelled(cell, json)) return
       const type = typeOf(column)
       const [x, y] = [read(column), other === undefined ? valueOf(engine, type, json, origin) : read(other)]
       return x && y && is(compare(x, y, type?.collation))
@@ -190,7 +202,10 @@ export function match(predicate: Predicate, params: Members, row: Members): Trut
         if (typeof argument !== 'string') return
         if (value[0] !== TEXT) return false
         const text = sqlite ? (value[1] as string).replace(/\0[^]*/, '') : (value[1] as string)
-        return like(text, argument, node.escape, node.fold)
+        const found = like(text, argument, node.escape, node.fold)
+        if (found !== false || !node.loose) return found
+        const mayMatch = !isPlain(text + argument) || like(text, argument, node.escape, true)
+        return mayMatch ? undefined : false
       }
     }
     return

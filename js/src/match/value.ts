@@ -2,6 +2,8 @@
 export interface ColumnType {
   readonly type: string
   readonly collation?: string
+  /** A filter on the column may match other spellings of a text. */
+  readonly loose?: boolean
   readonly affinity?: string
   readonly labels?: readonly string[]
   readonly bits?: number

@@ -37,16 +37,19 @@ type index struct {
 	copies   int                  // of its watchers together
 }
 
-// columns are those of a [query.Access], each plus one. Negative values name other postings.
-type columns [3]int
+// columns are those of a [query.Access].
+type columns struct {
+	numbers  [3]int // Each is a position plus one. Negative values name other postings.
+	foldings query.Foldings
+}
 
 var (
 	seed = maphash.MakeSeed()
 
-	everyWatcher = posting(columns{-1})
+	everyWatcher = posting(columns{numbers: [3]int{-1}})
 	// withoutRows has the watchers that cannot recognize a row by its key.
-	withoutRows = posting(columns{-2})
-	byKey       = columns{-3}
+	withoutRows = posting(columns{numbers: [3]int{-2}})
+	byKey       = columns{numbers: [3]int{-3}}
 )
 
 func posting(on columns, values ...row.Value) uint64 {
@@ -71,9 +74,9 @@ func (r *Router) Add(t *Tracker) {
 		access := w.bound.Access()
 		w.postKeys(access)
 		for _, a := range access {
-			var on columns
+			on := columns{foldings: a.Foldings}
 			for i, c := range a.Columns {
-				on[i] = c + 1
+				on.numbers[i] = c + 1
 			}
 			if x.layouts[on] = struct{}{}; len(a.Columns) == 0 {
 				w.post(posting(on))
@@ -227,12 +230,12 @@ func (x *index) postingsOf(c change) iter.Seq[uint64] {
 // postingOf returns the posting of a row, or the fallback if a value is unknown.
 func (x *index) postingOf(on columns, r row.Row, fallback uint64) uint64 {
 	var values [3]row.Value
-	for i := 0; i < len(on) && on[i] > 0; i++ {
-		c := on[i] - 1
+	for i := 0; i < len(on.numbers) && on.numbers[i] > 0; i++ {
+		c := on.numbers[i] - 1
 		if r[c].Kind() == row.Absent {
 			return fallback
 		}
-		values[i] = row.Canonical(r[c], x.table.Columns[c].Type.Collation)
+		values[i] = on.foldings.Key(i, &x.table.Columns[c], r[c])
 	}
 	return posting(on, values[:]...)
 }

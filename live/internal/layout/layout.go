@@ -57,5 +57,6 @@ func sameType(a, b *row.Type) bool {
 	}
 	return a.Kind == b.Kind && a.Bits == b.Bits && a.Name == b.Name &&
 		a.Collation == b.Collation && a.Affinity == b.Affinity &&
+		a.CollationName == b.CollationName &&
 		slices.Equal(a.Labels, b.Labels) && sameType(a.Elem, b.Elem)
 }

@@ -241,10 +241,13 @@ func (c *cell) relates(r row.Row) query.Truth {
 	}
 	var room [24]row.Value
 	pair := append(append(room[:0], r...), c.parent...)
-	if b.Match(pair) == query.True {
-		return query.True
+	switch {
+	case b.Match(pair) != query.True:
+		return query.False
+	case !b.Decides(pair):
+		return query.Unknown
 	}
-	return query.False
+	return query.True
 }
 
 // add adds a row that belongs to a cell.

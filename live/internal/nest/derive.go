@@ -1,6 +1,8 @@
 package nest
 
 import (
+	"slices"
+
 	"github.com/tidewire/tidewire/live/internal/plans"
 	"github.com/tidewire/tidewire/live/query"
 )
@@ -19,7 +21,8 @@ func (s *Store) derive(c *cell) {
 		return
 	}
 	from := c.widerSibling()
-	if from == nil {
+	isUndecided := func(m *member) bool { return c.relates(m.row) == query.Unknown }
+	if from == nil || slices.ContainsFunc(from.group.rows, isUndecided) {
 		return
 	}
 	s.setScope(c, from.scope)

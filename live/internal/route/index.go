@@ -77,8 +77,9 @@ func (l *list[T]) remove(p *posting[T]) {
 
 // keyIndex is the postings of all conditions on the same columns, by the hash of their values.
 type keyIndex[T any] struct {
-	columns []int
-	buckets map[uint64]*bucket[T]
+	columns  []int
+	foldings query.Foldings
+	buckets  map[uint64]*bucket[T]
 }
 
 // bucket is the postings of conditions with the same values. Those without a range are in list, the
@@ -112,7 +113,7 @@ func (x *Index[T]) Add(en *T, at *Postings[T], access []query.Access) {
 			x.put(&x.rest, at.next(en), a)
 			continue
 		}
-		k := x.keysOn(a.Columns)
+		k := x.keysOn(a)
 		for _, tuple := range a.Keys {
 			x.put(x.bucketOf(k, tuple), at.next(en), a)
 		}
@@ -190,13 +191,13 @@ func (x *Index[T]) removePosting(p *posting[T]) {
 	}
 }
 
-func (x *Index[T]) keysOn(columns []int) *keyIndex[T] {
+func (x *Index[T]) keysOn(a *query.Access) *keyIndex[T] {
 	for _, k := range x.keys {
-		if slices.Equal(k.columns, columns) {
+		if slices.Equal(k.columns, a.Columns) && k.foldings == a.Foldings {
 			return k
 		}
 	}
-	k := &keyIndex[T]{columns: columns, buckets: map[uint64]*bucket[T]{}}
+	k := &keyIndex[T]{columns: a.Columns, foldings: a.Foldings, buckets: map[uint64]*bucket[T]{}}
 	x.keys = append(x.keys, k)
 	return k
 }
@@ -238,8 +239,8 @@ func (x *Index[T]) hash(tuple []row.Value) uint64 {
 // find returns the bucket of a row, or nil.
 func (x *Index[T]) find(k *keyIndex[T], r row.Row) *bucket[T] {
 	x.tuple = x.tuple[:0]
-	for _, c := range k.columns {
-		x.tuple = append(x.tuple, row.Canonical(r[c], x.table.Columns[c].Type.Collation))
+	for i, c := range k.columns {
+		x.tuple = append(x.tuple, k.foldings.Key(i, &x.table.Columns[c], r[c]))
 	}
 	return k.buckets[x.hash(x.tuple)].of(x.tuple)
 }

@@ -101,7 +101,8 @@ func (t *Totals) Load(r row.Row) {
 	g.rows = next().Int()
 	g.witnesses = g.rows
 	for i, v := range g.name {
-		if hasOtherSpellings(p.Result.Columns[i].Type, v) {
+		isMixed := p.Folds(i) && next().Int() == 0
+		if isMixed || hasOtherSpellings(p.Result.Columns[i].Type, v) {
 			g.witnesses = 1
 		}
 	}
@@ -169,6 +170,9 @@ func (t *Totals) Apply(added, removed []row.Row) (changes []Change, ok bool) {
 	groupOf := func(source row.Row) (g *group, sameName bool) {
 		result := t.plan.GroupOf(source)
 		g = t.groups[t.keyer.KeyOf(result)]
+		if g == nil && t.mayHaveOtherSpelling(result) {
+			return nil, false
+		}
 		if g == nil {
 			g = t.newGroup(result)
 		}
@@ -188,6 +192,9 @@ func (t *Totals) Apply(added, removed []row.Row) (changes []Change, ok bool) {
 	}
 	for _, r := range removed {
 		g, sameName := groupOf(r)
+		if g == nil {
+			return nil, false
+		}
 		if sameName {
 			g.witnesses--
 		}
@@ -207,6 +214,19 @@ func (t *Totals) Apply(added, removed []row.Row) (changes []Change, ok bool) {
 		}
 	}
 	return changes, true
+}
+
+// mayHaveOtherSpelling reports whether a result row may belong to a group with another name.
+func (t *Totals) mayHaveOtherSpelling(result row.Row) bool {
+	if !t.plan.FoldsAny() {
+		return false
+	}
+	for _, g := range t.groups {
+		if t.plan.mayShareGroup(g.name, result) {
+			return true
+		}
+	}
+	return false
 }
 
 func (t *Totals) add(g *group, source row.Row) {

@@ -79,7 +79,7 @@ func TestFeedRestartsDuringAChangeOfPermissions(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		createCounters(db)
 		lossy := &restarting{Database: db.Database}
-		e := start(&database{lossy, t, db.try})
+		e := start(&database{Database: lossy, t: t, try: db.try})
 		check(t, e.Declare(counters("debits")))
 		debits := e.open("debits", "", 1)
 		release := e.holdReads()

@@ -16,6 +16,7 @@ import (
 // answer.
 func TestRandomSubqueriesAtRest(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
+		db = inOtherZone(db)
 		r, seen := testenv.Rand(t), map[query.Truth]int{}
 		for i := range testenv.Size(1, 6) {
 			w := newWorld(db, r, fmt.Sprint("w", i))
@@ -25,6 +26,9 @@ func TestRandomSubqueriesAtRest(t *testing.T) {
 				want := w.reference.rows(q.Table, oracle)
 				if got := db.rows(q.Table, b.SQL(query.Read{})); ids(got) != ids(want) {
 					t.Fatalf("%s\ngot %s, want %s", oracle.SQL, ids(got), ids(want))
+				}
+				if db.Engine() == row.MySQL {
+					w.compareReadsOnOneConnection(db, q)
 				}
 				sets := b.NewSets()
 				for _, watch := range q.Watches() {

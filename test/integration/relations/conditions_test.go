@@ -73,6 +73,7 @@ func TestChangedSetsUnderAndOrNotSendPatches(t *testing.T) {
 // A rule without negation can lose rows only through the inner rows that a result has in memory.
 func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
+		db = inOtherZone(db)
 		r, e := testenv.Rand(t), start(db)
 		for i := range testenv.Size(1, 4) {
 			w := newWorld(db, r, fmt.Sprint("w", i))
@@ -81,7 +82,8 @@ func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 			for len(oracles) < 12 {
 				q := w.query("q")
 				if def := q.Definition; q.Class == query.Dependent && !strings.Contains(def.Where, "NOT ") && !strings.Contains(def.Where, "VISIBLE") {
-					oracles[must(e.try(query.Definition{From: def.From, Visible: def.Where}, ""))] = w.oracle(def, 1)
+					rule := query.Definition{From: def.From, Visible: def.Where}
+					oracles[must(e.try(rule, ""))] = w.oracle(rule, 1)
 				}
 			}
 			for len(oracles) < 18 { // two actors of each of these can share a result
@@ -91,7 +93,7 @@ func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 					continue
 				}
 				check(t, e.Declare(def))
-				plain.Where = def.Visible // a row that only leaves the filter waits for the read
+				plain.Where = "" // a row that only leaves the filter waits for the read
 				for actor := range 2 {
 					oracles[e.open(def.Name, pinnedInput, actor)] = w.oracle(plain, actor)
 				}
@@ -100,7 +102,6 @@ func TestRandomRulesRevokeWithoutARead(t *testing.T) {
 				e.settle(slices.Collect(maps.Keys(oracles))...)
 				release, sql := e.holdReads(), w.transaction(r)
 				_ = db.try(sql) // may violate a key
-				w.updateReference(db)
 				for en, oracle := range oracles {
 					hidden := w.reference.hiddenKeys(en.Query().Table, oracle)
 					testenv.Eventually(t, "the revocation by "+sql+" in "+oracle.SQL, func() bool {

@@ -24,7 +24,7 @@ func (w *world) transaction(r *rand.Rand) string {
 		table, where := pick(r, w.names...), " WHERE "+pick(r, "id", "id", "a")+" = "+value(r)
 		update := "UPDATE " + table + " SET "
 		all = append(all, pick(r,
-			insert(r, table), insert(r, table), insert(r, table), "DELETE FROM "+table+where,
+			w.insert(r, table), w.insert(r, table), w.insert(r, table), "DELETE FROM "+table+where,
 			update+pick(r, "a", "b")+" = "+nullable(r)+where, update+pick(r, "id", "u")+" = "+value(r)+where, update+fmt.Sprint("n = ", r.IntN(100))+where,
 			"SAVEPOINT s; DELETE FROM "+table+"; ROLLBACK TO s; RELEASE s",
 		))
@@ -37,6 +37,7 @@ func (w *world) transaction(r *rand.Rand) string {
 func TestRandomRulesUnderConcurrentWriters(t *testing.T) {
 	soak := testenv.Convergence(t)
 	onBoth(t, func(t *testing.T, db *database) {
+		db = inOtherZone(db)
 		r, e, i := testenv.Rand(t), start(db), 0
 		defer func() { t.Logf("%d schemas", i) }()
 		for end := time.Now().Add(soak); i < testenv.Size(1, 3) || time.Now().Before(end); i++ {
@@ -117,7 +118,6 @@ func converge(t *testing.T, db *database, e *engine, w *world) {
 			db.exec("TRUNCATE " + pick(w.Rand, w.names...))
 		}
 		e.settle(entries...)
-		w.updateReference(db)
 		compareTwins(t, w.reference, e, twins)
 		o := &oracle{w, w.reference, map[string][]row.Row{}}
 		for _, en := range entries {
@@ -125,6 +125,9 @@ func converge(t *testing.T, db *database, e *engine, w *world) {
 				compareExplanations(t, w.reference, e, w, en, actors[en])
 			}
 			q := en.Query()
+			if round%4 == 0 && db.Engine() == row.MySQL && !slices.Contains(pinned, en) {
+				w.compareReadsOnOneConnection(db, q)
+			}
 			want := o.objects(q.Table, oracles[en].SQL, q.Definition.Include, actors[en])
 			if d := cmp.Diff(want, rowsOf[map[string]any](en)); d != "" {
 				t.Fatalf("round %d: %s\n%+v\n%s", round, oracles[en].SQL, q.Definition.Include, d)

@@ -25,7 +25,8 @@ func (w *world) twins(e *engine, def query.Definition, i int) map[*live.Entry]st
 	plain := func(sql string) string {
 		return strings.ReplaceAll(sql, "$actor.id", "CAST($actor.id AS "+w.tables[def.From].Columns[0].Type.Name+")")
 	}
-	out, from, order := map[*live.Entry]string{}, " FROM "+def.From+" WHERE "+w.expand(def.Where), w.orderBy("n DESC", "id", "u")
+	from := " FROM " + def.From + " WHERE " + w.plainSQL(def.From, def.Where, inWhere)
+	out, order := map[*live.Entry]string{}, w.orderBy("n DESC", "id", "u")
 	open := func(twin query.Definition, oracle string) {
 		en, err := e.try(twin, "")
 		check(e.t, err)
@@ -48,7 +49,11 @@ func (w *world) twins(e *engine, def query.Definition, i int) map[*live.Entry]st
 	switch entity := w.names[i%3]; i % kinds {
 	case 0:
 		totals.Group, totals.Order, totals.Limit = []string{"a"}, "c DESC", 3
-		open(totals, "SELECT a, "+values+from+" GROUP BY a"+w.orderBy("c DESC", "a")+" LIMIT 3")
+		name := "a"
+		if w.loose {
+			name = "min(" + w.exactly("a") + ")"
+		}
+		open(totals, "SELECT "+name+", "+values+from+" GROUP BY a"+w.orderBy("c DESC", name)+" LIMIT 3")
 	case 1:
 		open(totals, "SELECT "+values+from)
 	case 2:

@@ -33,6 +33,8 @@ type database struct {
 	feed.Database
 	t   testing.TB
 	try func(sql string) error // runs statements in one transaction
+	// application is nil unless the database is MySQL.
+	application *app.Database
 }
 
 // open returns an adapter of the application's database. Writes to SQLite go through the adapter,
@@ -42,13 +44,14 @@ func open(t testing.TB, of *app.Database) *database { return openWith(t, of, app
 func openWith(t testing.TB, of *app.Database, opts app.OpenOptions) *database {
 	opened := of.Open(opts)
 	if of.Kind == app.MySQL {
-		return &database{opened, t, of.Try}
+		return &database{opened, t, of.Try, of}
 	}
 	file, isSQLite := opened.(*sqlite.Database)
 	if !isSQLite {
-		return &database{opened, t, func(sql string) error { return of.Try("SET LOCAL deadlock_timeout = 20; " + sql) }}
+		try := func(sql string) error { return of.Try("SET LOCAL deadlock_timeout = 20; " + sql) }
+		return &database{Database: opened, t: t, try: try}
 	}
-	return &database{opened, t, func(sql string) error {
+	return &database{Database: opened, t: t, try: func(sql string) error {
 		return file.Write(context.Background(), func(tx *sqlite.Tx) error {
 			_, err := tx.Exec(sql)
 			return err

@@ -145,7 +145,7 @@ func TestOldRowsReplaceTheCopiesOfWatchedRows(t *testing.T) {
 		db.createLedger()
 		db.addEntries(sqlinfo.MaxWatchedRows-10, "1, 1, 1")
 		var rows atomic.Int64
-		e := start(&database{selecting{db.Database, &rows}, t, db.try})
+		e := start(&database{Database: selecting{db.Database, &rows}, t: t, try: db.try})
 		check(t, e.DeclareEntity(live.Entity{Name: "entry", From: "entries", Visible: ledgerRule}),
 			e.Declare(query.Definition{Name: "sum", SQL: "SELECT count(*) + $n AS n FROM entries WHERE points = 1"}))
 		for n := range 11 {

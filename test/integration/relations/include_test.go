@@ -23,6 +23,9 @@ func (w *world) includes(levels int) map[string]query.Include {
 			{One: entity, Order: order}, {Many: entity, Order: order}, {Many: entity, Order: order, Limit: 2}, {Count: entity}, {Sum: entity + ".n"}, {Min: entity + ".n"}, {Max: entity + ".n"},
 		}...)
 		inc.Where = pick(w.Rand, "", "", "n > parent.n", "u = $actor.id", "coalesce(n, 0) < 70")
+		if w.loose && w.IntN(3) == 0 {
+			inc.Where = pick(w.Rand, "b <> 'a'", "b = '1'", "b IN ('A', '0') AND n > parent.n")
+		}
 		if levels < 3 && w.IntN(3) == 0 { // the first level's parent may have a composite key
 			inc.Through = w.names[3] + " (a, b)"
 		} else {
@@ -50,7 +53,7 @@ func (o *oracle) objects(t *row.Table, sql string, includes map[string]query.Inc
 	objects := []map[string]any{}
 	for _, r := range o.cache[sql] {
 		var object map[string]any
-		must(0, json.Unmarshal(row.NewProjection(t, []int{0, 1, 2, 3, 4}[:len(r)]).AppendJSON(nil, r), &object))
+		must(0, json.Unmarshal(row.NewProjection(t, []int{0, 1, 2, 3, 4, 5}[:len(r)]).AppendJSON(nil, r), &object))
 		for name, inc := range includes {
 			object[name] = o.include(inc, object, actor)
 		}
@@ -61,15 +64,18 @@ func (o *oracle) objects(t *row.Table, sql string, includes map[string]query.Inc
 
 func (o *oracle) include(inc query.Include, parent map[string]any, actor int) any {
 	kind, entity, _ := inc.Target()
-	name, link := strings.TrimPrefix(entity, "all "), fmt.Sprintf("id IN (SELECT b FROM %s WHERE a = '%v')", o.names[3], parent["id"])
+	name := strings.TrimPrefix(entity, "all ")
+	link := fmt.Sprintf("%s IN (SELECT %s FROM %s WHERE %s = '%v')",
+		o.exactly("id"), o.exactly("b"), o.names[3], o.exactly("a"), parent["id"])
+	where := o.plainSQL(name, inc.Where, inWhere)
 	for related, own := range inc.On {
-		link = fmt.Sprintf("%s = '%v'", related, parent[own])
+		link = fmt.Sprintf("%s = '%v'", o.exactly(related), parent[own])
 	}
 	from := strings.NewReplacer("'<nil>'", "NULL", "parent.n", fmt.Sprint(parent["n"]), "$actor.id", fmt.Sprintf("'%d'", actor)).
-		Replace(" FROM " + name + " self WHERE " + link + " AND " + cmp.Or(inc.Where, "TRUE") + " AND " + cmp.Or(o.plain[entity], "TRUE"))
+		Replace(" FROM " + name + " self WHERE " + link + " AND " + where + " AND " + cmp.Or(o.plain[entity], "TRUE"))
 	table := *o.tables[name]
 	if inc.Order == "" {
-		table.Columns = table.Columns[4:]
+		table.Columns = table.Columns[4:5]
 		return o.objects(&table, "SELECT "+kind+"(n)"+from, nil, actor)[0]["n"]
 	}
 	rows := []any{}

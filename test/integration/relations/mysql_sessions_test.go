@@ -3,7 +3,6 @@ package relations_test
 import (
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/live/row"
@@ -52,12 +51,9 @@ func TestMySQLForgetsTheSubqueryOfAnotherActor(t *testing.T) {
 
 // InnoDB overwrites an entry of an index with one that its collation finds equal.
 func TestMySQLSnapshotsIgnoreAnUncommittedSpelling(t *testing.T) {
-	t.Parallel()
-	application := app.NewDatabase(t, app.MySQL)
-	db := open(t, application)
-	db.exec(`CREATE TABLE members (id integer PRIMARY KEY, uid text, team integer, KEY (uid));
+	db := openMySQL(t, `CREATE TABLE members (id integer PRIMARY KEY, uid text, team integer, KEY (uid));
 		INSERT INTO members VALUES (1, 'bob', 1), (2, 'ann', 1), (3, 'cy', 2), (4, 'di', 2)`)
-	tx := must(application.SQL.Begin())
+	tx := must(db.application.SQL.Begin())
 	defer func() { _ = tx.Rollback() }()
 	must(tx.Exec("UPDATE members SET uid = 'BOB' WHERE id = 1"))
 	def := query.Definition{Name: "members", Visible: "uid = $actor.id"}

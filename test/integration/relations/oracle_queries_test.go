@@ -43,7 +43,15 @@ func (w *workspace) root() (entity, where string) {
 		{"project", ""},
 		{"person", ""},
 	}...)
-	return choice[0], choice[1]
+	return choice[0], w.withTitle(choice[1])
+}
+
+// withTitle may add a test to a condition on MySQL, which memory decides for all titles but two.
+func (w *workspace) withTitle(condition string) string {
+	if w.engine != row.MySQL || condition == "" || w.IntN(3) > 0 {
+		return condition
+	}
+	return "(" + condition + ") AND title <> 'b'"
 }
 
 // idLiteral returns an id for a condition. As a text, it stays above all lower ones of one digit.
@@ -233,7 +241,7 @@ func (w *workspace) includeWhere(table string, hasInput bool) string {
 	if !w.shareable || w.IntN(4) == 0 {
 		conditions = append(conditions, "points <> $actor.id", "points = $actor.id")
 	}
-	return pick(w.Rand, conditions...)
+	return w.withTitle(pick(w.Rand, conditions...))
 }
 
 // totals returns a query with values, and perhaps groups.
@@ -449,7 +457,11 @@ func (o *oracleSQL) result(def query.Definition) string {
 	names, list := slices.Clone(def.Group), slices.Clone(def.Group)
 	for _, name := range slices.Sorted(maps.Keys(def.Values)) {
 		names = append(names, name)
-		list = append(list, def.Values[name]+" AS "+name)
+		value := def.Values[name]
+		if o.engine == row.MySQL && value == "min(title)" { // MySQL sorts it by the column's collation.
+			value += " COLLATE NOCASE"
+		}
+		list = append(list, value+" AS "+name)
 	}
 	if def.Group != nil {
 		key := def.Group

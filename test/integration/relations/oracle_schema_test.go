@@ -173,6 +173,9 @@ func (w *workspace) chooseRules() {
 		w.rules["label"] = pick(w.Rand, "", inProject, inProject+" AND (points < 4 OR points = $actor.id)")
 		w.rules["person"] = pick(w.Rand, "", "points < 4", colleague, colleague, "points < 3 OR id = $actor.id", "points < 4 AND "+colleague)
 	}
+	for _, entity := range []string{"project", "issue", "label"} {
+		w.rules[entity] = w.withTitle(w.rules[entity])
+	}
 }
 
 // createTable adds a table to the setup, and returns the statements that follow its rows.

@@ -16,13 +16,16 @@ type world struct {
 	names   []string
 	tables  map[string]*row.Table
 	catalog query.Catalog
-	plain   map[string]string // the entities' rules in plain SQL, on the alias "self"
+	rules   map[string]string // the entities' rules, on the alias "self"
+	plain   map[string]string // the same in plain SQL
 	aliases int
 
-	// reference runs the oracle's SQL. It is the database itself, unless that compares loosely.
+	// reference runs the oracle's SQL. On MySQL it is a session of the application.
 	reference *database
 	// loose means that the values are texts which the database takes for equal: see [world.spell].
 	loose bool
+	// timed means that the tables also have the column at, as they do on MySQL.
+	timed bool
 }
 
 // looseSpellings has texts that differ from others only in padding, case or accent.
@@ -36,19 +39,6 @@ func (w *world) spell(sql string) string {
 	return looseSpellings.Replace(sql)
 }
 
-// updateReference copies the present rows to the reference, if that is another database.
-func (w *world) updateReference(db *database) {
-	if w.reference == db {
-		return
-	}
-	var statements []string
-	for _, name := range w.names {
-		statements = append(statements, "DELETE FROM "+name)
-		statements = append(statements, db.insertsOf(w.tables[name])...)
-	}
-	w.reference.exec(strings.Join(statements, "; "))
-}
-
 // orderBy completes an order with the columns that break its ties. On MySQL they follow its
 // direction.
 func (w *world) orderBy(order string, ties ...string) string {
@@ -57,7 +47,7 @@ func (w *world) orderBy(order string, ties ...string) string {
 		direction = " DESC"
 	}
 	for _, column := range ties {
-		order += ", " + column + direction
+		order += ", " + w.exactly(column) + direction
 	}
 	return " ORDER BY " + order
 }
@@ -67,14 +57,20 @@ const distinct = 6 // values
 func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
 func newWorld(db *database, r *rand.Rand, prefix string) *world {
-	w := &world{Rand: r, tables: map[string]*row.Table{}, plain: map[string]string{}, reference: db}
+	w := &world{Rand: r, tables: map[string]*row.Table{}, reference: db}
+	w.rules = map[string]string{}
+	w.plain = map[string]string{}
 	typ := pick(r, "integer", "bigint", "text")
-	if db.Engine() == row.MySQL { // SQLite compares bytes, and sorts NULL as MySQL does.
-		w.reference = openSQLite(db.t)
+	if db.Engine() == row.MySQL {
+		w.reference = db.asApplication()
+		w.timed = true
 		w.loose = prefix == "w0" || typ == "text"
 	}
 	if w.loose {
 		typ = "text"
+	}
+	if w.loose && prefix != "w0" {
+		typ += " COLLATE utf8mb4_" + pick(r, "unicode_ci", "general_ci", "bin", "roman_ci")
 	}
 	for i := range 4 {
 		name := fmt.Sprint(prefix, "t", i)
@@ -83,10 +79,12 @@ func newWorld(db *database, r *rand.Rand, prefix string) *world {
 			key = pick(r, "id", "id, u")
 		}
 		create := fmt.Sprintf("CREATE TABLE %s (id %s NOT NULL, u %[2]s NOT NULL, a %[2]s, b %[2]s, n integer, PRIMARY KEY (%s))", name, typ, key)
-		db.exec(create)
-		if w.reference != db {
-			w.reference.exec(create)
+		if w.timed {
+			// The comment keeps the fixture from translating the type.
+			at := pick(r, "at datetime", "at/**/timestamp NULL")
+			create = strings.Replace(create, "PRIMARY", at+", PRIMARY", 1)
 		}
+		db.exec(create)
 		if db.Engine() == row.MySQL && r.IntN(2) == 0 { // An index finds the other spellings too.
 			db.exec("CREATE INDEX ON " + name + " (a)")
 		}
@@ -95,21 +93,21 @@ func newWorld(db *database, r *rand.Rand, prefix string) *world {
 		}
 		var rows []string
 		for range 10 {
-			rows = append(rows, insert(r, name))
+			rows = append(rows, w.insert(r, name))
 		}
 		db.exec(w.spell(strings.Join(rows, ";")))
 		w.names, w.tables[name] = append(w.names, name), db.table(name)
 	}
-	w.updateReference(db)
 	w.catalog = query.Catalog{
 		Table:    func(n row.Name) (*row.Table, error) { return w.tables[n.Table], nil },
-		Entities: map[string]query.Visibility{},
+		Entities: map[string]query.Visibility{w.names[3]: {From: w.names[3]}},
 		Rules:    map[string]query.Rule{"in_" + w.names[3]: {Name: "in_" + w.names[3], Args: []string{"of"}, Where: "EXISTS (SELECT 1 FROM " + w.names[3] + " WHERE a = $of AND u = $actor.id)"}},
 	}
 	for i, name := range w.names[:3] {
 		rule := "(" + w.condition([]string{"self"}, 1, i) + " OR self.u = $actor.id)"
 		w.catalog.Entities[name] = query.Visibility{From: name, Visible: strings.ReplaceAll(rule, "self.", name+".")}
-		w.plain[name] = w.expand(rule)
+		w.rules[name] = rule
+		w.plain[name] = w.plainSQL(name, rule, inRule)
 	}
 	return w
 }
@@ -123,8 +121,13 @@ func nullable(r *rand.Rand) string {
 	return value(r)
 }
 
-func insert(r *rand.Rand, table string) string {
-	return fmt.Sprintf("INSERT INTO %s VALUES ('%d', '%d', %s, %s, %d) ON CONFLICT DO NOTHING", table, r.IntN(10), r.IntN(3), nullable(r), nullable(r), r.IntN(100))
+func (w *world) insert(r *rand.Rand, table string) string {
+	values := fmt.Sprintf("'%d', '%d', %s, %s, %d",
+		r.IntN(10), r.IntN(3), nullable(r), nullable(r), r.IntN(100))
+	if w.timed { // A wrong zone would put these times on the same side of the present.
+		values += pick(r, ", NULL", ", now() - INTERVAL 2 HOUR", ", now() + INTERVAL 2 HOUR")
+	}
+	return "INSERT INTO " + table + " VALUES (" + values + ") ON CONFLICT DO NOTHING"
 }
 
 func (w *world) column(alias string) string { return alias + "." + pick(w.Rand, "id", "a", "b", "u") }
@@ -135,6 +138,13 @@ func (w *world) condition(scope []string, depth, entities int) string {
 	col := w.column(self)
 	if depth == 0 {
 		tests := []string{self + ".u = $actor.id", col + " = $actor.id", col + " <> " + value(w.Rand), col + " IS NOT NULL", self + ".n < 60", col + " IN ('1', '2', '3')"}
+		if w.loose {
+			pattern := pick(w.Rand, "'a%'", "'1_'", "'Á'")
+			tests = append(tests, col+" = "+value(w.Rand), col+" LIKE "+pattern)
+		}
+		if w.timed && w.IntN(3) == 0 {
+			tests = append(tests, self+".at > $now")
+		}
 		if len(scope) > 1 {
 			tests = append(tests, col+pick(w.Rand, " = ", " = ", " <> ")+w.column(pick(w.Rand, scope[:len(scope)-1]...)))
 		}
@@ -206,7 +216,7 @@ func (w *world) pinnedQuery(name string) (def, plain query.Definition) {
 		def.Where = "a = $a"
 		if _, err := query.CompileWith(def, w.tables[def.From], w.catalog); err == nil {
 			plain = def
-			plain.Where = "a = '1' AND (" + def.Visible + ")"
+			plain.Where = "a = '1'"
 			return def, plain
 		}
 	}
@@ -217,7 +227,8 @@ const pinnedInput = `{"a":"1"}`
 
 // oracle returns a definition as plain SQL.
 func (w *world) oracle(def query.Definition, actor int) query.Statement {
-	sql := "SELECT * FROM " + def.From + " WHERE " + w.expand(def.Where) + w.orderBy("n DESC", "id", "u")
+	where := w.plainSQL(def.From, def.Where, inWhere) + " AND " + w.plainSQL(def.From, def.Visible, inRule)
+	sql := "SELECT * FROM " + def.From + " WHERE " + where + w.orderBy("n DESC", "id", "u")
 	if def.Limit > 0 {
 		sql += fmt.Sprint(" LIMIT ", def.Limit)
 	}

@@ -12,7 +12,7 @@ func TestFeedResetSendsOnlyResultsThatDiffer(t *testing.T) {
 		db.exec(trackerDDL + `INSERT INTO projects (id) VALUES (1), (2); INSERT INTO members VALUES (1, 1, 1), (2, 2, 2);
 			INSERT INTO tasks (id, project_id) VALUES (10, 1), (20, 2); INSERT INTO comments VALUES (100, 10)`)
 		lossy := &restarting{Database: db.Database}
-		e := start(&database{lossy, t, db.try})
+		e := start(&database{Database: lossy, t: t, try: db.try})
 		declareTracker(t, e.Engine)
 		check(t, e.DeclareEntity(listing))
 		changed := e.open("tasks", "", 2)

@@ -45,6 +45,25 @@ func TestMySQLRowGuardsTellSpellingsApart(t *testing.T) {
 	}
 }
 
+func TestMySQLRowGuardsFollowABanInAnotherSpelling(t *testing.T) {
+	db := openMySQL(t)
+	db.Exec(`CREATE TABLE pages (id text PRIMARY KEY); CREATE TABLE bans (name text PRIMARY KEY);
+		INSERT INTO pages VALUES ('home'); INSERT INTO bans VALUES ('Ann')`)
+	const unbanned = "$actor.id NOT IN (SELECT name FROM bans)"
+	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) {
+		guarded := tidewire.ChannelOptions{Guard: tidewire.Public, Row: &tidewire.RowGuard{Entity: "page"}}
+		check(t, n.Entity(tidewire.Entity{Name: "page", From: "pages", Visible: unbanned}),
+			n.Channel("page.{id}", guarded))
+	})
+	ann, bob := n.connect("ann"), n.connect("bob")
+	ann.ask("page.home", "")
+	ann.want("refused", forbidden)
+	bob.subscribe("page.home", "")
+	db.Exec("INSERT INTO bans VALUES ('BÓB')")
+	n.publish("page.home", "secret")
+	bob.want("unsubscribed", forbidden)
+}
+
 // The server logs only the deletion of the organization. The rule reads only the teammate.
 func TestMySQLEndsASubscriptionThreeCascadesAway(t *testing.T) {
 	db := openMySQL(t)

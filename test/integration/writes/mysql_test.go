@@ -86,6 +86,30 @@ func TestOnMySQLKeysAreComparedExactly(t *testing.T) {
 	}
 }
 
+func TestOnMySQLRulesDenyEverySpellingAndGrantOnlyTheirOwn(t *testing.T) {
+	const tables = `CREATE TABLE bans (id int PRIMARY KEY, word varchar(9)); INSERT INTO bans VALUES (1, 'Spam');
+		CREATE TABLE notes (id int AUTO_INCREMENT PRIMARY KEY, owner varchar(9), word varchar(9), state varchar(9))`
+	w := mysqlWorld(t, tables, tidewire.Entity{
+		Name: "note", From: "notes", Writable: []string{"owner", "word", "state"},
+		Write: "owner = $actor.id AND state <> 'locked' AND word NOT IN (SELECT word FROM bans WHERE word <> $actor.id)",
+	})
+	add := w.declare(tidewire.Write{Entity: "note", Insert: object{"owner": "$owner", "word": "$word", "state": "$state"}})
+	for _, c := range []struct {
+		user               string
+		owner, word, state any
+		want               string
+	}{
+		{"bob", "bob", "ham", "open", "ok"},
+		{"bob", "Bob", "ham", "open", "WRITE_FORBIDDEN"},
+		{"bob", "bob", "spám", "open", "WRITE_FORBIDDEN"},
+		{"bob", "bob", "ham", "LOCKED", "WRITE_FORBIDDEN"},
+		{"Spam", "Spam", nil, "open", "ok"}, // This user's list is empty.
+		{"spam", "spam", nil, "open", "WRITE_FORBIDDEN"},
+	} {
+		w.wantVerdict(c.user, add, object{"owner": c.owner, "word": c.word, "state": c.state}, c.want)
+	}
+}
+
 func TestOnMySQLErrorsHaveTheirCodesAndColumns(t *testing.T) {
 	w := mysqlWorld(t, `CREATE TABLE goods (id int AUTO_INCREMENT PRIMARY KEY, sku varchar(4) NOT NULL UNIQUE, org_id int, stock tinyint unsigned,
 			price int, latin varchar(9) CHARACTER SET latin1, FOREIGN KEY (org_id) REFERENCES orgs (id), CHECK (price > 0));
@@ -146,7 +170,7 @@ func TestOnMySQLRulesJudgeValuesAsTheyAreStored(t *testing.T) {
 		{"price", "99.994", "99.995"},
 		{"open", true, false},
 		{"due", "2998-01-01T00:00:00Z", "2020-01-01T00:00:00Z"},
-		{"title", "NO", "no"},
+		{"title", "not", "NO"},
 		{"owner", "eve", "Eve"},
 	} {
 		w.wantVerdict("bob", change, object{"id": "AQA=", c.column: c.forbidden}, "WRITE_FORBIDDEN")

@@ -35,7 +35,6 @@ const (
 	CodeIgnoresActor  = "RULE_IGNORES_ACTOR"
 	CodeProbe         = "HIDDEN_DATA_PROBE"
 	CodeUniqueInput   = "UNIQUE_INPUT_NOT_HIDDEN"
-	CodeTextDenyList  = "DENY_LIST_OVER_TEXT"
 	CodeAssumedSecret = "INPUT_ASSUMED_SECRET"
 
 	CodeQuotedParameter = "PARAMETER_IN_TEXT"

@@ -92,8 +92,6 @@ type keyWalk struct {
 	place  config.Condition
 	calls  map[string]bool // the rules that it has entered from that place, with their arguments
 	found  []finding.Finding
-	// onDenial, if not nil, gets each column in which finding a value makes the condition false.
-	onDenial func(tableColumn)
 }
 
 func (w *keyWalk) walk(root any, in keyScope) {
@@ -108,7 +106,6 @@ func (w *keyWalk) walk(root any, in keyScope) {
 				return false
 			}
 		case syntax.Test:
-			w.noteDenial(n, in)
 			if n.Op == "=" {
 				left, right := in.resolve(n.Left), in.resolve(n.Args[0])
 				w.requireReference(left, right)
@@ -157,9 +154,6 @@ func (w *keyWalk) subquery(s *syntax.Selection, of syntax.Test, in keyScope) {
 		w.compare(left, entityNamed(w.cfg, s.From[0].Name.Text))
 	case of.Op == "in" && s.Result != nil:
 		w.compareSelected(left, in.resolve(*s.Result))
-		if in.negated && w.onDenial != nil {
-			w.onDenial(in.resolve(*s.Result))
-		}
 	case of.Op == "exists" && !in.negated: // A ban without a join lets nobody in.
 		w.requireJoin(s, in)
 	}

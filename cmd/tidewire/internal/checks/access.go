@@ -84,5 +84,5 @@ func (x *examination) tableNamed(ctx context.Context, name string) *row.Table {
 func MayBeIntended(f finding.Finding) bool {
 	return f.Code == accesslint.CodeProbe ||
 		f.Code == accesslint.CodeUniqueInput || f.Code == accesslint.CodeAssumedSecret ||
-		f.Code == accesslint.CodeTextDenyList || f.Code == accesslint.CodeQuotedParameter
+		f.Code == accesslint.CodeQuotedParameter
 }

@@ -56,7 +56,6 @@ var list = []check{
 	{run: (*examination).streams, needs: probe},
 	{run: (*examination).cluster, needs: probe},
 	{run: (*examination).wrongTables, needs: database, refuses: true},
-	{run: (*examination).textDenyLists, needs: database},
 	{run: (*examination).queries, needs: database},
 	{run: (*examination).referenceCollations, needs: database},
 	{run: (*examination).rowGuardKeys, needs: database},

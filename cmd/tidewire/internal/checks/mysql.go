@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/tidewire/tidewire/cmd/tidewire/internal/accesslint"
-	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/finding"
 	"github.com/tidewire/tidewire/storage/mysql"
 )
@@ -28,13 +26,5 @@ func (x *examination) foundInMySQL(all []mysql.Finding) {
 			converted.Severity = finding.Critical
 		}
 		x.found(converted)
-	}
-}
-
-// textDenyLists warns of the deny lists that the application's own statements apply to more
-// spellings than Tidewire does.
-func (x *examination) textDenyLists(ctx context.Context) {
-	if sqldialect.Of(x.db.Engine()).LooseText {
-		x.found(accesslint.TextDenyLists(x.cfg, x.tableFinder(ctx))...)
 	}
 }
