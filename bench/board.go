@@ -85,15 +85,26 @@ func (b *boardTrial) latencyCells() string {
 
 // boardMix measures all kinds of writes together.
 func boardMix(ctx context.Context, _ []target) error {
-	return pacedWrites(ctx, "The mix", []string{"mix"}, lengthOr(20*time.Second))
+	return pacedWrites(ctx, "The mix", "", []string{"mix"}, lengthOr(20*time.Second))
+}
+
+// statusMix is the mix under boards that compare a text, and so show only the open issues.
+func statusMix(ctx context.Context, _ []target) error {
+	const title = "The mix, with a status in the condition"
+	return pacedWrites(ctx, title, "state = 'open'", []string{"mix"}, lengthOr(20*time.Second))
 }
 
 // kinds measures each kind of write on its own.
 func kinds(ctx context.Context, _ []target) error {
-	return pacedWrites(ctx, "Each kind of write", strings.Split(*kindNames, ","), lengthOr(5*time.Second))
+	names := strings.Split(*kindNames, ",")
+	return pacedWrites(ctx, "Each kind of write", "", names, lengthOr(5*time.Second))
 }
 
-func pacedWrites(ctx context.Context, title string, kinds []string, length time.Duration) error {
+// pacedWrites measures some kinds of writes. isOpen is empty, or the condition by which the boards
+// leave out closed issues.
+func pacedWrites(
+	ctx context.Context, title, isOpen string, kinds []string, length time.Duration,
+) error {
 	db, err := startStore(ctx)
 	if err != nil {
 		return err
@@ -103,8 +114,18 @@ func pacedWrites(ctx context.Context, title string, kinds []string, length time.
 	printHeading(fmt.Sprintf("%s: %d clients, %g writes a second, %s", title, clients, *writeRate, *databaseKind),
 		"server | write | "+sampleColumns+" | "+latencyColumns)
 	defer fmt.Println()
-	return eachTrial(ctx, db, setup{config: configOf("board"), zeroQuery: zeroBoardQuery}, func(t *trial) error {
-		return t.withBoards(ctx, "boards", clients, byProject("board"), func(b *boardTrial, _ sample) error {
+	boards := setup{config: configOf("board"), zeroQuery: zeroBoardQuery}
+	if isOpen != "" {
+		boards = setup{config: strings.Replace(boards.config, "= $p", "= $p AND "+isOpen, 1)}
+	}
+	subscribe := func(user int) subscription {
+		s := byProject("board")(user)
+		s.where = isOpen
+		return s
+	}
+	return eachTrial(ctx, db, boards, func(t *trial) error {
+		return t.withBoards(ctx, "boards", clients, subscribe, func(b *boardTrial, _ sample) error {
+			b.writer.hidesClosed = isOpen != ""
 			if err := b.warmUp(ctx); err != nil {
 				return err
 			}

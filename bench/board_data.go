@@ -82,7 +82,8 @@ func sqliteBoardSchema() string {
 
 // mysqlBoardSchema needs a session with PIPES_AS_CONCAT.
 func mysqlBoardSchema() string {
-	return strings.ReplaceAll(sqliteBoardSchema(), " / ", " DIV ")
+	forMySQL := strings.NewReplacer(" / ", " DIV ", "state text", "state varchar(32)")
+	return forMySQL.Replace(sqliteBoardSchema())
 }
 
 // tableRows has rows of the issue tracker by table: what the database has, or a client of Zero.

@@ -36,6 +36,8 @@ type boardWriter struct {
 	random  *rand.Rand
 	viewers [][]int // the users who view each project; the projects with viewers come first
 	deck    []string
+	// hidesClosed means that an issue leaves its board when it is closed.
+	hidesClosed bool
 
 	issues      [projects][]int // oldest first
 	labelSwaps  map[int]int     // by issue
@@ -147,12 +149,24 @@ func (w *boardWriter) reassign(project int, stamp int64) []statement {
 }
 
 func (w *boardWriter) closeIssue(project int, stamp int64) []statement {
+	if w.hidesClosed {
+		return []statement{
+			sqlOf(`UPDATE issue SET state = 'closed' WHERE id = $1`, w.takeIssue(project)),
+			setStamp(w.recentIssue(project), stamp),
+		}
+	}
 	return []statement{sqlOf(`UPDATE issue SET state = 'closed', stamp = $1 WHERE id = $2`, stamp, w.recentIssue(project))}
 }
 
-func (w *boardWriter) deleteIssue(project int, stamp int64) []statement {
+// takeIssue returns a recent issue, which no later write chooses.
+func (w *boardWriter) takeIssue(project int) int {
 	issue := w.recentIssue(project)
 	w.issues[project] = slices.DeleteFunc(w.issues[project], func(id int) bool { return id == issue })
+	return issue
+}
+
+func (w *boardWriter) deleteIssue(project int, stamp int64) []statement {
+	issue := w.takeIssue(project)
 	return []statement{
 		sqlOf(`DELETE FROM comment WHERE issue_id = $1`, issue),
 		sqlOf(`DELETE FROM issue_label WHERE issue_id = $1`, issue),

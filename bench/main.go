@@ -18,6 +18,7 @@
 // or newer with ICU. Select them with -rivals none -only NAME.
 //
 //	mix      an issue tracker's writes, with -clients boards open and -rate writes a second
+//	status   the same, with boards that show only the issues whose state is 'open'
 //	kinds    each kind of those writes on its own
 //	viewers  1,000 viewers of one board, with and without access rules
 //	open     opening 10,000 boards
@@ -32,8 +33,8 @@
 //	updates  that declared update alone, under a membership rule
 //	policy   a stranger's new membership, with 1,000 subscribers under an evaluated policy
 //
-// The first four and updates also run with -database sqlite or mysql, or with a list such as
-// postgres,mysql. The first two run beside Zero with -zero. The first seven fail unless every
+// The first five and updates also run with -database sqlite or mysql, or with a list such as
+// postgres,mysql. Mix and kinds run beside Zero with -zero. The first eight fail unless every
 // client ends with the rows that the database has. -baseline adds an older binary to the run.
 //
 // A team chat has five queries on each client, and a rule on every table. Its scenarios check the
@@ -94,7 +95,7 @@ var (
 	zeroDir      = flag.String("zero", "", "folder in which @rocicorp/zero@1.11.3 is installed, for the scenarios mix, kinds, chatzero, companyzero and wikizero")
 	otherBinary  = flag.String("tidewire", "", "a binary that the application scenarios measure instead of this checkout")
 	baseline     = flag.String("baseline", "", "a second binary that the application scenarios measure")
-	databaseKind = flag.String("database", "postgres", "postgres, mysql or sqlite, or a list of them, for the scenarios mix, kinds, viewers, open and updates")
+	databaseKind = flag.String("database", "postgres", "postgres, mysql or sqlite, or a list of them, for the scenarios mix, status, kinds, viewers, open and updates")
 	clientCount  = flag.Int("clients", 0, "clients of an application scenario; zero means its default")
 	rowCount     = flag.Int("rows", 0, "rows that backfill updates, or that the table of datatable has; zero means the default")
 	writeRate    = flag.Float64("rate", 20, "writes a second in mix, kinds, totals and search; if given, also in chat and chatzero")
@@ -146,6 +147,7 @@ func run(ctx context.Context) error {
 		{"engines", engines},
 		{"writes", writes},
 		{"mix", boardMix},
+		{"status", statusMix},
 		{"kinds", kinds},
 		{"viewers", manyViewers},
 		{"open", openBoards},

@@ -114,7 +114,11 @@ func (s *mysqlStore) query(ctx context.Context, text string) ([]record, error) {
 	return asDecoded(records)
 }
 
-// work is not known, because one process serves both the application and the server.
-func (s *mysqlStore) work(context.Context) (databaseWork, error) {
-	return databaseWork{math.NaN(), math.NaN(), math.NaN()}, nil
+// work counts the executions of prepared statements, which are Tidewire's reads and writes of rows.
+// The application prepares none. CPU and rows are not known, because one process serves both.
+func (s *mysqlStore) work(ctx context.Context) (databaseWork, error) {
+	work := databaseWork{cpuMs: math.NaN(), rows: math.NaN()}
+	counter := s.conn.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'Com_stmt_execute'")
+	err := counter.Scan(new(string), &work.statements)
+	return work, err
 }
