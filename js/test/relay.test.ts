@@ -3,8 +3,8 @@ import { type ClientOptions, createClient, defineMutation, type Token } from '..
 import { createLocal } from '../src/local/local.js'
 import type { Port } from '../src/relay/page.js'
 import { type Locks, Relay } from '../src/relay/relay.js'
+import { SessionStates } from '../src/relay/session-states.js'
 import { sharedSocket } from '../src/relay/socket.js'
-import { Subscription } from '../src/relay/subscription.js'
 import { memoryOutbox } from './outbox.js'
 import { generator } from './random.js'
 import { ManyServer } from './relay.server.js'
@@ -600,14 +600,14 @@ describe('pages that share a connection', () => {
 })
 
 it('the states of members that no roster lists are not kept for ever', () => {
-  const subscription = new Subscription('r1', { channel: 'room.1' }, undefined)
-  subscription._keep('first', 'a', '1')
-  subscription._keep('second', 'b', '2')
-  subscription._keep('first', 'a', '3')
-  for (let n = 2; n < 5001; n++) subscription._keep(`s-${n}`, 'c', '')
-  expect(subscription._states.size).toBe(5000)
-  expect(subscription._states.get('first')?._text).toBe('3')
-  expect(subscription._states.has('second')).toBe(false)
+  const states = new SessionStates()
+  states.set('first', 'a', '1')
+  states.set('second', 'b', '2')
+  states.set('first', 'a', '3')
+  for (let n = 2; n < 5001; n++) states.set(`s-${n}`, 'c', '')
+  const texts = states.texts()
+  expect(texts.length).toBe(5000)
+  expect(texts.filter(Boolean)).toEqual(['3'])
 })
 
 // Shows K16, K17 and K19.

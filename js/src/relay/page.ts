@@ -82,7 +82,7 @@ export class Page {
 
   /** A frame of the page, which may not have heard yet that its socket is over. */
   _take(text: string): void {
-    if (!this._signal.aborted) this.#uplink._command(this, text)
+    if (!this._signal.aborted) this.#uplink.handlePageFrame(this, text)
   }
 
   _read(characters: number): void {
@@ -100,6 +100,6 @@ export class Page {
   _leave(code: number): void {
     if (this._signal.aborted) return
     this.#over.abort()
-    this.#uplink._part(this, code)
+    this.#uplink.removePage(this, code)
   }
 }

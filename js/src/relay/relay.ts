@@ -72,12 +72,12 @@ export class Relay {
         const Socket = options ? withFallback({ ...options, WebSocket }) : WebSocket
         const dial = () => new Socket(open, protocols)
         // A worker cannot see cookies, and they may have changed since a connection was opened.
-        const byCookie = () => [...this.#uplinks].filter((one) => one._key === `${open} ` && one._open && one._cookieIdentity)
+        const byCookie = () => [...this.#uplinks].filter((one) => one.key === `${open} ` && one.acceptsPages && one.cookieIdentity)
         if (!userOf(protocols) && byCookie().length) {
           const identity = await identify(dial())
-          for (const uplink of byCookie()) uplink._open = uplink._cookieIdentity === identity
+          for (const uplink of byCookie()) uplink.acceptsPages = uplink.cookieIdentity === identity
         }
-        const opened = (page = this.#uplink(`${open} ${userOf(protocols)}`, dial, secret)._join(port, tab))
+        const opened = (page = this.#uplink(`${open} ${userOf(protocols)}`, dial, secret).addPage(port, tab))
         // The browser gives the lock when the page is gone, however it went.
         void this.#options.locks.request(lock, { mode: 'shared', signal: opened._signal }, () => opened._leave(1001)).catch(() => {})
       }
@@ -87,11 +87,11 @@ export class Relay {
 
   /** The connection for a user, made if there is none that takes pages. */
   #uplink(key: string, dial: () => WebSocket, secret: string | undefined): Uplink {
-    for (const uplink of this.#uplinks) if (uplink._key === key && uplink._open) return uplink
+    for (const uplink of this.#uplinks) if (uplink.key === key && uplink.acceptsPages) return uplink
     const { frames } = this.#options
     const known = this.#secrets.get(key) ?? secret
     // Unless another connection has it.
-    const taken = [...this.#uplinks].some(({ _secret, _draining }) => _secret === known && !_draining)
+    const taken = [...this.#uplinks].some((one) => one.secret === known && !one.draining)
     const own = known === undefined || taken ? crypto.randomUUID() : known
     if (!taken) this.#secrets.set(key, own)
     trim(this.#secrets, SECRETS)

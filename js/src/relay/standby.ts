@@ -1,5 +1,5 @@
+import type { Frame } from './frames.js'
 import type { Page } from './page.js'
-import type { Frame } from './subscription.js'
 
 /** A subscription that a row guard has rejected, and that the server keeps. */
 interface Kept {

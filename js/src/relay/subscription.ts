@@ -1,119 +1,159 @@
-import type { SubscribedFrame } from '../socket/frames.js'
+// One channel or live query, shared by all pages that subscribe to it.
+//
+// A Subscription decides what each event means for its parts, which hold the state:
+//
+//   server    the requests to the server, its responses, and the pages that subscribe
+//   feed      delivers frames to the pages, and caches them
+//   replay    answers a page's `subscribe` from the cache, or by a fetch of earlier frames
+//   presence  the channel's roster
+//   acks      the channel's acknowledgements
+import type { RowsFrame, SubscribedFrame } from '../socket/frames.js'
+import { Acknowledgements, type AckTimer } from './acknowledgements.js'
+import { Feed } from './feed.js'
+import type { PageSubscribe, Publication, Refusal } from './frames.js'
 import type { Page } from './page.js'
-import { Ring, trim } from './ring.js'
+import { Presence } from './presence.js'
+import { Replay } from './replay.js'
+import type { Link, ServerSubscription } from './server-subscription.js'
 
-/** A frame of the protocol, as far as a relay reads it. */
-export type Frame = { readonly type: string; readonly [member: string]: unknown }
-
-/** Where a page wants to begin: behind a position, or with the newest. */
-export interface Since {
-  readonly offset?: number
-  readonly epoch?: string
-  readonly last?: number
-  readonly sum?: string
-}
-
-/** What one page has of a subscription. */
-export interface Want {
-  readonly _sid: string
-  /** It waits for access if a row guard rejects it. */
-  readonly _standby: boolean
-  /** The page only keeps the result. */
-  _spare?: boolean
-  /** It was told where it is, and gets what follows. */
-  _placed: boolean
-  /** It has everything up to here. Undefined if nothing is numbered. */
-  _at: number | undefined
-  /**
-   * What it has asked, in order. Each is answered; undefined asks only whether it is subscribed.
-   */
-  readonly _asks: (Since | undefined)[]
-  /** The first of these has to be read from the server. */
-  _lacks: boolean
-  /** It gets the roster: it has to be sent, or was. */
-  _roster: 'no' | 'due' | 'sent'
-  /** What the page says about itself, while it is in the roster; empty if it says nothing. */
-  _data: string | undefined
-  /** How far it has acknowledged, if it does. */
-  _acked: number | undefined
-}
-
-// What a subscribe to the server is for, and its answer.
-export const BEAT = 0
-export const READ = 1 // pages lack something
-
-// More than the 16 sessions of each of the 256 members that a roster lists.
-const STATES = 5000
-
-/** One subscription at the server, for all pages that want the same. */
 export class Subscription {
-  readonly _sid: string
-  _what: { readonly channel: string } | { readonly query: string; readonly input: unknown; readonly shape?: true | undefined; readonly parts: true; readonly edits?: true | undefined; readonly orderSum?: true | undefined; readonly together?: true | undefined }
-  readonly _wants = new Map<Page, Want>()
-  readonly _ring: Ring
-  readonly _roster: Ring
-  /** The newest state of each session, with its member. */
-  readonly _states = new Map<string, { readonly _member: string; readonly _text: string }>()
-  _live = false
-  /** The server sends the roster. */
-  _observes = false
-  /** It was asked for all of the roster, which has not come yet. */
-  _awaits = false
-  _acks = false
-  _qid: string | undefined
-  /** The server cannot follow the database for this live query. */
-  _stale: boolean | undefined
-  /** What the server has said of a live query's rows, if a page has asked. */
-  _shape: unknown
-  _fingerprint: unknown
-  _origin: unknown
-  /** The versions between which the server has revoked nothing. */
-  _harmless: SubscribedFrame['harmless']
-  /** The server was last told that no page shows it. */
-  _spare = false
-  /** So it was in the first subscribe, which the server then refuses more readily. */
-  _beganSpare = false
-  /** The beginning of a frame that arrives in parts. Pages get it when it is whole. */
-  _parts: string | undefined
-  /** The channel's state from the application, as of the start of the subscription. */
-  _initial: unknown
-  /** For each subscribe that was not answered, what it is for. */
-  readonly _asked: number[] = []
-  /** Pages whose beginning is being read, and the frame with which that ends. */
-  _reading: Set<Page> | undefined
-  _readFrom: Since | undefined
-  _readTo = 0
-  /** The newest offset that came, which may be of a message that comes again. */
-  _received = 0
-  _acked = 0
+  readonly server: ServerSubscription
+  readonly feed: Feed
+  readonly presence: Presence
+  readonly acks: Acknowledgements
+  readonly #replay: Replay
 
-  constructor(sid: string, what: Subscription['_what'], frames: number | undefined) {
-    this._sid = sid
-    this._what = what
-    this._ring = new Ring(frames)
-    this._roster = new Ring(frames)
+  constructor(link: Link, server: ServerSubscription, ackTimer: AckTimer, cachedFrames: number | undefined) {
+    this.server = server
+    this.feed = new Feed(server, cachedFrames)
+    this.presence = new Presence(link, server, cachedFrames)
+    this.acks = new Acknowledgements(link, server, ackTimer)
+    this.#replay = new Replay(server, this.feed)
   }
 
-  get _channel(): string | undefined {
-    return 'channel' in this._what ? this._what.channel : undefined
+  /** Handles a page's first or repeated `subscribe`. */
+  subscribe(page: Page, frame: PageSubscribe): void {
+    const existing = this.server.subscribers.get(page)
+    const subscriber = existing ?? {
+      page,
+      sid: frame.sid,
+      standby: !!frame.standby,
+      spare: false,
+      started: false,
+      position: undefined,
+      requests: [],
+      needsFetch: false,
+    }
+    this.server.subscribers.set(page, subscriber)
+    subscriber.spare = !!frame.spare
+    this.server.updateSpare()
+    // Without a position, a first request starts at the present, and a repeated one is a heartbeat.
+    subscriber.requests.push(frame.since ?? (existing ? undefined : {}))
+    if (frame.ack) this.acks.addPage(page)
+    if (frame.shape) this.server.requestShape()
+    if (frame.presence) this.presence.subscribe(page, frame.presence)
+    if (!this.server.confirmed) return
+    this.#replay.answerRequests(subscriber)
+    this.#replay.fetchIfNeeded()
+    this.presence.sendRosterToWaitingPages()
   }
 
-  /**
-   * Keeps the newest state of a session. Of members that the roster does not list nobody says when
-   * they leave.
-   */
-  _keep(session: string, _member: string, _text: string): void {
-    this._states.delete(session)
-    this._states.set(session, { _member, _text })
-    trim(this._states, STATES)
+  removePage(page: Page): void {
+    this.server.subscribers.delete(page)
+    this.#replay.removePage(page)
+    this.presence.removePage(page)
+    this.acks.removePage(page)
+    if (!this.server.subscribers.size) return
+    // The page may have been the only one that showed the result, or the one furthest behind.
+    this.server.updateSpare()
+    this.acks.reportSoon()
   }
 
-  /** Forgets the states of sessions that a difference of the roster ends. */
-  _trim(frame: Frame): void {
-    const { snapshot, leaves = [], updates = [] } = frame as unknown as { snapshot?: unknown; leaves?: readonly string[]; updates?: readonly { readonly id: string; readonly sessions: readonly string[] }[] }
-    for (const [session, { _member: member }] of this._states) {
-      const updated = updates.find(({ id }) => id === member)
-      if (snapshot || leaves.includes(member) || (updated && !updated.sessions.includes(session))) this._states.delete(session)
+  /** Handles the server's response to any of the relay's requests. */
+  handleSubscribed(response: SubscribedFrame): void {
+    const purpose = this.server.takePendingRequest()
+    const isFirst = !this.server.confirmed
+    // A query gets another qid when the user's permissions, and so its rows, have changed.
+    const hasNewQid = response.qid !== undefined && response.qid !== this.server.qid
+    const hasNewShape = !this.server.shape && !!response.shape
+    this.server.recordResponse(response)
+    if (purpose === 'fetch') this.#handleFetchResponse(response)
+    else if (isFirst) this.#start(response)
+    else if (hasNewQid || response.recovered === false) this.#restart(response)
+    else if (hasNewShape) this.#deliverShape(response)
+  }
+
+  /** Handles the refusal of a repeated request, after which the subscription continues. */
+  handleRefusal(refusal: Refusal): void {
+    const purpose = this.server.takePendingRequest()
+    this.presence.abandonSnapshotRequest()
+    if (purpose === 'fetch') this.#replay.abandonFetch()
+    else this.presence.rejectWaitingPages(refusal)
+  }
+
+  handleMessage(message: Publication, text: string, tabWithoutEcho: string | undefined): void {
+    const { offset } = message
+    if (offset !== undefined) this.acks.recordMessage(offset)
+    this.feed.deliverMessage(message, text, tabWithoutEcho)
+    this.acks.reportSoon()
+    if (offset !== undefined) this.#replay.finishFetchAt(offset)
+  }
+
+  handleRows(frame: RowsFrame, text: string): void {
+    // No fetch starts while a frame arrives in parts, so pages may have waited for this frame.
+    const delayedFetch = this.feed.isReceivingParts && !this.#replay.isFetching
+    const completesFetch = frame.type === 'snapshot' && this.#replay.isFetching
+    this.feed.deliverRows(frame, text)
+    if (delayedFetch || completesFetch) this.#replay.finishFetch()
+  }
+
+  handleSkipped(text: string): void {
+    this.feed.deliverSkipped(text)
+    // The message that would end the fetch may be among the skipped ones.
+    if (this.#replay.isFetching) this.#replay.finishFetch()
+  }
+
+  #handleFetchResponse(response: SubscribedFrame): void {
+    this.acks.rewindTo(response.offset ?? 0)
+    this.#replay.handleFetchResponse(response)
+    // The roster may have arrived before these pages had started.
+    this.presence.sendRosterToWaitingPages()
+    this.#replay.finishFetchIfEmpty(response)
+  }
+
+  /** Answers the pages that have waited for the server's first response. */
+  #start(response: SubscribedFrame): void {
+    const { offset, epoch = '', recovered } = response
+    const { isQuery, subscribers } = this.server
+    if (!isQuery) this.acks.startAt(offset ?? 0)
+    if (isQuery && !recovered) {
+      // A snapshot follows, which satisfies the first request of every page.
+      for (const { requests } of subscribers.values()) requests.shift()
+      this.server.restartSubscribers(response)
+    } else {
+      this.feed.cache._move(epoch, offset)
+      for (const subscriber of subscribers.values()) this.#replay.answerRequests(subscriber)
+    }
+    this.#replay.fetchIfNeeded()
+    this.presence.sendRosterToWaitingPages()
+  }
+
+  /** Moves all pages to the new position at which the server has restarted the subscription. */
+  #restart(response: SubscribedFrame): void {
+    if (this.server.isQuery) {
+      this.server.restartSubscribers(response)
+    } else {
+      this.feed.cache._move(response.epoch ?? '', response.offset)
+      this.server.restartSubscribers(response, response.offset)
+    }
+    if (this.#replay.isFetching) this.#replay.finishFetch()
+  }
+
+  /** Delivers a shape that a later page asked for. Each page keeps its position. */
+  #deliverShape(response: SubscribedFrame): void {
+    const epoch = this.feed.cache._epoch
+    for (const { page, sid, started, position } of this.server.subscribers.values()) {
+      if (started && position !== undefined) page._tell({ ...response, sid, offset: position, epoch, recovered: true })
     }
   }
 }
