@@ -178,7 +178,7 @@ docs:
 	cd site && $(NPM) ci --no-audit --no-fund && $(NPM) run --silent build
 
 fresh: web
-	@if [ -n "$$(git status --porcelain -- demo/dist console/dist cmd/tidewire/internal/adminui/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- demo/dist console/dist cmd/tidewire/internal/adminui/dist; exit 1; fi
+	@if [ -n "$$(git status --porcelain -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist; exit 1; fi
 
 # Real Chromium against the real binary.
 e2e: $(if $(RUN_DIR),,deps)
@@ -233,7 +233,7 @@ centrifuge:
 go-cross:
 	cd bench && $(GO) vet ./...
 	cd test/peers/centrifuge && $(GO) vet ./...
-	GOOS=darwin $(GO) vet ./hub ./internal/load
+	GOOS=darwin $(GO) vet ./internal/hub ./internal/cli/load
 	GOOS=windows $(GO) build ./...
 
 go-matrix:

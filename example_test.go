@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/ackbus"
-	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/hub"
 )
 
 func Example() {

@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/gorilla/websocket"
 
-	"github.com/tidewire/tidewire/internal/load"
+	"github.com/tidewire/tidewire/internal/cli/load"
 )
 
 // patience bounds each wait for a server, which may be overloaded on purpose.

@@ -10,7 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/tidewire/tidewire/internal/load"
+	"github.com/tidewire/tidewire/internal/cli/load"
 )
 
 var other = flag.String("before", "", "a checkout of an older version, which the scenario before compares with this one")

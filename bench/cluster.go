@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/load"
+	"github.com/tidewire/tidewire/internal/cli/load"
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/load"
+	"github.com/tidewire/tidewire/internal/cli/load"
 	"github.com/tidewire/tidewire/internal/testenv"
 	jetstream "github.com/tidewire/tidewire/storage/nats"
 	"github.com/tidewire/tidewire/storage/postgres/pglog"

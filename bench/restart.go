@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/load"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/cli/load"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // storm is 10,000 clients of 100 queries with 100 inputs each, half of the queries with an order

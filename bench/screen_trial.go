@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/load"
+	"github.com/tidewire/tidewire/internal/cli/load"
 )
 
 const screenColumns = "server | action | " + sampleColumns + " | KB a user | live heap MB | delivery p50 / p99 ms | opening p50 / p99 ms"

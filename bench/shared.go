@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/tidewire/tidewire/internal/load"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/cli/load"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // shared is one query with one result for 10,000 subscribers, beside a channel with as many.

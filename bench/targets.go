@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/tidewire/tidewire/internal/load"
+	"github.com/tidewire/tidewire/internal/cli/load"
 )
 
 const (

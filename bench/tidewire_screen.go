@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/rowedit"
+	"github.com/tidewire/tidewire/internal/base/rowedit"
 )
 
 // tidewireScreen subscribes as the TypeScript client does, with shapes and edits.

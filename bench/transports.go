@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/load"
-	"github.com/tidewire/tidewire/internal/node/fallback/fallbacktest"
+	"github.com/tidewire/tidewire/internal/cli/load"
+	"github.com/tidewire/tidewire/internal/node/protocol/fallback/fallbacktest"
 )
 
 const (

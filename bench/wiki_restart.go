@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/load"
+	"github.com/tidewire/tidewire/internal/cli/load"
 )
 
 const (

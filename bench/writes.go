@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/tidewire/tidewire/client"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/fault"
+	"github.com/tidewire/tidewire/internal/base/fault"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/rowedit"
+	"github.com/tidewire/tidewire/internal/base/rowedit"
 	"github.com/tidewire/tidewire/wire"
 )
 

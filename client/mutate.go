@@ -17,9 +17,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/internal/fault"
-	"github.com/tidewire/tidewire/internal/nested"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/base/fault"
+	"github.com/tidewire/tidewire/internal/base/nested"
 	"github.com/tidewire/tidewire/wire"
 )
 

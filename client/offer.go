@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // offerLocked returns the member "have" of a subscribe, and keeps the rows that it lists. They are

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/wire"
 )
 

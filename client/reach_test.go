@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"

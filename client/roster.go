@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidewire/tidewire/presence"
+	"github.com/tidewire/tidewire/internal/hub/presence"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/hub/presence"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/presence"
 	"github.com/tidewire/tidewire/wire"
 )
 

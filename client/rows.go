@@ -5,7 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/rowedit"
+	"github.com/tidewire/tidewire/internal/base/rowedit"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/fault"
+	"github.com/tidewire/tidewire/internal/base/fault"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/testenv/mutationtest"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/mutation/mutationtest"
 )
 
 func TestMemory(t *testing.T) {

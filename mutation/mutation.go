@@ -39,12 +39,12 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/activity"
-	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/internal/exact"
-	"github.com/tidewire/tidewire/internal/narrowing"
-	"github.com/tidewire/tidewire/internal/rejection"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/base/exact"
+	"github.com/tidewire/tidewire/internal/base/narrowing"
+	"github.com/tidewire/tidewire/internal/base/rejection"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/internal/base/logs"
 )
 
 // MemoryOptions configures a [Memory].

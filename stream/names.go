@@ -3,7 +3,7 @@ package stream
 import (
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/internal/base/logs"
 )
 
 // names implements [logs.Annexes].Names. It does not count as a use of the logs.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/tidewire/tidewire/internal/exact"
+	"github.com/tidewire/tidewire/internal/base/exact"
 )
 
 // Types of the messages that a client sends.

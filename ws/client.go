@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/budget"
-	"github.com/tidewire/tidewire/internal/exact"
+	"github.com/tidewire/tidewire/internal/base/budget"
+	"github.com/tidewire/tidewire/internal/base/exact"
+	"github.com/tidewire/tidewire/internal/hub"
 )
 
 const (

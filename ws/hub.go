@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/hub"
 )
 
 // Defaults of [HubConfig].

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/base/budget"
+	"github.com/tidewire/tidewire/internal/hub"
 )
 
 // Subprotocol is the subprotocol that the hub selects if a client offers it. Clients need not offer

@@ -27,7 +27,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/timing"
+	"github.com/tidewire/tidewire/internal/base/timing"
 )
 
 // Extend adds an hour to one of the product's deadlines until the test ends. That affects the whole

@@ -17,7 +17,7 @@ it('the guide passes as printed, in Vitest with the packed package', () => {
     ),
     'rules.test.ts': documented('guides/testing.md', 'startTestServer'),
     'src/teams.gen.ts': readFileSync(
-      new URL('../../cmd/tidewire/testdata/tutorial.gen.ts.txt', import.meta.url),
+      new URL('../../internal/cli/testdata/tutorial.gen.ts.txt', import.meta.url),
       'utf8',
     ),
   })

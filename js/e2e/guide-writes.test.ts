@@ -101,7 +101,7 @@ it('an optimistic update shows before the response', async () => {
 })
 
 it('a generated mutation takes a further optimistic update', async () => {
-  const generated = readFileSync(new URL('../../cmd/tidewire/testdata/quickstart.gen.ts.txt', import.meta.url), 'utf8')
+  const generated = readFileSync(new URL('../../internal/cli/testdata/quickstart.gen.ts.txt', import.meta.url), 'utf8')
   const definitions = await runPrinted(generated)
   const { addTodo } = await run('guides/offline.md', 'createTodo.with', { modules: { './tidewire.gen': definitions } })
   const client = connect({ local: local() })

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import * as db from '@tanstack/db'
 import { build } from 'esbuild'
 import { afterEach, beforeAll, beforeEach, expect, expectTypeOf, inject, it, onTestFinished, vi } from 'vitest'
-import type { Committed, TasksRow } from '../../cmd/tidewire/testdata/orm/tidewire.gen.js'
+import type { Committed, TasksRow } from '../../internal/cli/testdata/orm/tidewire.gen.js'
 import type { Client, InitialRows, QueryRef } from '../src/index.js'
 import type { LocalOptions, OutboxStorage } from '../src/local/index.js'
 import type { RunningTestServer } from '../src/testing/node.js'
@@ -17,7 +17,7 @@ import { project } from './project.js'
 type Page = typeof import('./fixtures/orm.js')
 
 const path = (file: string) => fileURLToPath(new URL(file, import.meta.url))
-const FIXTURE = path('../../cmd/tidewire/testdata/orm/')
+const FIXTURE = path('../../internal/cli/testdata/orm/')
 /** The keys of this value equal columns, and must never be translated. */
 const EXTRA = { due_at: '2027-01-01T00:00:00.000Z', listId: 1, task_owner: { first_name: 'x' } }
 // Tasks 2n and 2n + 1 are made in the same millisecond, the later one with the smaller id.

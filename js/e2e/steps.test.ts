@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { Page as Tab } from 'playwright-core'
 import { expect, inject, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
-import * as desk from '../../cmd/tidewire/testdata/desk/tidewire.gen.js'
+import * as desk from '../../internal/cli/testdata/desk/tidewire.gen.js'
 import { createClient } from '../src/index.js'
 import { local } from '../src/local/index.js'
 import { LONG } from '../test/settings.js'
@@ -17,7 +17,7 @@ import { DemoServer } from './server.js'
 declare const page: Page
 
 async function startDesk() {
-  const read = (name: string) => readFileSync(new URL(`../../cmd/tidewire/testdata/desk/${name}`, import.meta.url))
+  const read = (name: string) => readFileSync(new URL(`../../internal/cli/testdata/desk/${name}`, import.meta.url))
   const database = join(mkdtempSync(join(inject('folder'), 'desk-')), 'desk.db')
   const sql = (text: string) => execFileSync('sqlite3', ['-cmd', '.timeout 5000', database, text]).toString().trim()
   sql(read('schema.sql').toString())

@@ -69,9 +69,9 @@ function examples(): Map<string, string> {
       found.set(`${root}/js/e2e/${page.replaceAll('/', '.')}.${i}.${language}`, `${code.includes("/solid'") ? '/** @jsxImportSource solid-js */' : ''}${code}\n${GIVEN}\nexport {}`)
     })
   }
-  found.set(`${root}/js/e2e/tidewire.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/quickstart.gen.ts.txt`, 'utf8'))
-  found.set(`${root}/js/e2e/teams.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/tutorial.gen.ts.txt`, 'utf8'))
-  found.set(`${root}/js/e2e/projects.gen.ts`, readFileSync(`${root}/cmd/tidewire/testdata/home.gen.ts.txt`, 'utf8'))
+  found.set(`${root}/js/e2e/tidewire.gen.ts`, readFileSync(`${root}/internal/cli/testdata/quickstart.gen.ts.txt`, 'utf8'))
+  found.set(`${root}/js/e2e/teams.gen.ts`, readFileSync(`${root}/internal/cli/testdata/tutorial.gen.ts.txt`, 'utf8'))
+  found.set(`${root}/js/e2e/projects.gen.ts`, readFileSync(`${root}/internal/cli/testdata/home.gen.ts.txt`, 'utf8'))
   found.set(`${root}/js/e2e/src/teams.gen.ts`, "export * from '../teams.gen.js'")
   found.set(`${root}/js/e2e/chat-app.ts`, CHAT_APP)
   found.set(`${root}/js/e2e/docs.native.d.ts`, NATIVE)

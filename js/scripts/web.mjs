@@ -1,4 +1,4 @@
-// Builds the pages that the server embeds: the demo's, demo/web into demo/dist, and the start page with the client that the server serves, console/web into console/dist. The same
+// Builds the pages that the server embeds: the demo's, internal/cli/demo/web into internal/cli/demo/dist, and the start page with the client that the server serves, internal/server/console/web into internal/server/console/dist. The same
 // sources give the same bytes.
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -39,8 +39,8 @@ async function pages(folder, entryPoints, copied, options = {}) {
   for (const file of copied) copyFileSync(web + file, dist + file)
 }
 
-const demo = path('demo/web/')
-await pages('demo', { app: `${demo}main.ts`, tabs: `${demo}tabs.ts`, worker: path('js/src/crosstab/worker/index.ts'), style: `${demo}style.css` }, ['index.html', 'room.html', 'tabs.html', 'icon.svg'])
+const demo = path('internal/cli/demo/web/')
+await pages('internal/cli/demo', { app: `${demo}main.ts`, tabs: `${demo}tabs.ts`, worker: path('js/src/crosstab/worker/index.ts'), style: `${demo}style.css` }, ['index.html', 'room.html', 'tabs.html', 'icon.svg'])
 
 const withReact = {
   tsconfigRaw: { compilerOptions: { jsx: 'react-jsx' } },
@@ -55,11 +55,11 @@ const project = await build({
   ...withReact,
   loader: { '.yaml': 'text' },
   entryPoints: { project: `${demo}project/main.tsx` },
-  outdir: path('demo/dist'),
+  outdir: path('internal/cli/demo/dist'),
   absWorkingDir: path('js'),
   metafile: true,
 })
-writeFileSync(path('demo/dist/licenses.txt'), licensesOf(project.metafile))
+writeFileSync(path('internal/cli/demo/dist/licenses.txt'), licensesOf(project.metafile))
 
 /** Returns the licenses of the npm packages in a bundle. */
 function licensesOf({ inputs }) {
@@ -86,8 +86,8 @@ const releasedNames = {
   mangleCache: { _socket: '_b', _hello: '$b', _failure: 'ac' },
 }
 
-const console = path('console/web/')
-await pages('console', { tidewire: `${console}tidewire.ts`, fallback: path('js/src/fallback/race.ts'), start: `${console}start.ts`, style: `${console}style.css` }, ['index.html', 'icon.svg'], {
+const console = path('internal/server/console/web/')
+await pages('internal/server/console', { tidewire: `${console}tidewire.ts`, fallback: path('js/src/fallback/race.ts'), start: `${console}start.ts`, style: `${console}style.css` }, ['index.html', 'icon.svg'], {
   ...releasedNames,
   plugins: [fallbackApart],
   define: { ...shared.define, TIDEWIRE_ALONE: 'true' },
@@ -95,5 +95,5 @@ await pages('console', { tidewire: `${console}tidewire.ts`, fallback: path('js/s
   external: ['./tidewire.js', './relay/open.js'],
 })
 
-const admin = path('cmd/tidewire/internal/adminui/web/')
-await pages('cmd/tidewire/internal/adminui', { app: `${admin}main.tsx`, style: `${admin}style.css` }, ['index.html'], withReact)
+const admin = path('internal/server/adminui/web/')
+await pages('internal/server/adminui', { app: `${admin}main.tsx`, style: `${admin}style.css` }, ['index.html'], withReact)

@@ -1,10 +1,10 @@
 import type { Member, RosterState } from 'tidewire'
 import { describe, expect, it } from 'vitest'
-import { roomName } from '../../demo/web/address.js'
-import { typingText } from '../../demo/web/composer.js'
-import { hueOf, initials } from '../../demo/web/guest.js'
-import { People, RETURN_MS } from '../../demo/web/people.js'
-import { type Profile, readMessage, readName, readSpot, type Spot, text } from '../../demo/web/room.js'
+import { roomName } from '../../internal/cli/demo/web/address.js'
+import { typingText } from '../../internal/cli/demo/web/composer.js'
+import { hueOf, initials } from '../../internal/cli/demo/web/guest.js'
+import { People, RETURN_MS } from '../../internal/cli/demo/web/people.js'
+import { type Profile, readMessage, readName, readSpot, type Spot, text } from '../../internal/cli/demo/web/room.js'
 
 type Room = RosterState<Profile, Spot>
 

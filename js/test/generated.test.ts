@@ -1,6 +1,6 @@
 import { expect, expectTypeOf, it } from 'vitest'
-import { addCard, board, type CardRecord } from '../../cmd/tidewire/testdata/types.gen.js'
-import * as local from '../../cmd/tidewire/testdata/types-local.gen.js'
+import { addCard, board, type CardRecord } from '../../internal/cli/testdata/types.gen.js'
+import * as local from '../../internal/cli/testdata/types-local.gen.js'
 import type { Client, RecordRef } from '../src/index.js'
 import { guessMatch } from '../src/local/guess.js'
 import type { Shape } from '../src/socket/frames.js'

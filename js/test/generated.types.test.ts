@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, expect, expectTypeOf, it, vi } from 'vitest'
-import * as gen from '../../cmd/tidewire/testdata/types-local.gen.js'
+import * as gen from '../../internal/cli/testdata/types-local.gen.js'
 import { type Client, defineEntity } from '../src/index.js'
 import { useStream } from '../src/react.js'
 import type { Backend } from '../src/server.js'
 import * as vue from '../src/vue.js'
 import { count, editLine, Shop, track } from './shop.js'
 
-declare module '../../cmd/tidewire/testdata/types-local.gen.js' {
+declare module '../../internal/cli/testdata/types-local.gen.js' {
   interface MutationTypes {
     checkout: { input: { cart: string }; result: { order: number } }
     annotate: { input: { org: number | null } }

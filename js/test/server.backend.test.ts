@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, expectTypeOf, it, vi } from 'vitest'
-import * as generated from '../../cmd/tidewire/testdata/types-channels.gen.js'
+import * as generated from '../../internal/cli/testdata/types-channels.gen.js'
 import { defineChannel, defineEntity, defineMutation, type QueryRef } from '../src/index.js'
 import { type Backend, createBackend } from '../src/server.js'
 

@@ -44,7 +44,7 @@ func TestStageGetsWhatWasLeftToIt(t *testing.T) {
 	for pkg, tests := range found.deferredTo(testenv.Neighbours) {
 		got[pkg] = pattern(tests)
 	}
-	if diff := cmp.Diff(map[string]string{".": ".", "./hub": `^TestA$/^redis_\(7\)$|^TestC$`}, got); diff != "" {
+	if diff := cmp.Diff(map[string]string{".": ".", "./internal/hub": `^TestA$/^redis_\(7\)$|^TestC$`}, got); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -61,7 +61,7 @@ func TestATestThatRanInNoStageFails(t *testing.T) {
 		"unknown stage":  {[]event{ran, deferral(hub, "TestB", "never")}, true},
 	} {
 		found, _ := resultsOf(t, c.events...)
-		if err := found.checkAllRan("./hub", []string{"TestA"}); (err != nil) != c.fails {
+		if err := found.checkAllRan("./internal/hub", []string{"TestA"}); (err != nil) != c.fails {
 			t.Errorf("%s: checkAllRan = %v, want a failure: %v", what, err, c.fails)
 		}
 	}
@@ -80,9 +80,9 @@ func TestFailureNamesItsTestsAndTheirCommand(t *testing.T) {
 	if want := "got 1\npanic: test timed out\nundefined: x\n"; printed != want {
 		t.Errorf("printed %q, want %q", printed, want)
 	}
-	const want = `./hub TestA/ann's
-./hub TestHangs
-    TIDEWIRE_TEST_LONG=1 go test -count=1 -race ./hub -run '^TestA$/^ann'\''s$|^TestHangs$'
+	const want = `./internal/hub TestA/ann's
+./internal/hub TestHangs
+    TIDEWIRE_TEST_LONG=1 go test -count=1 -race ./internal/hub -run '^TestA$/^ann'\''s$|^TestHangs$'
 ./wire, outside any test
     TIDEWIRE_TEST_LONG=1 go test -count=1 -race ./wire -run '.'
 `
@@ -117,7 +117,7 @@ M/demo.test M M/hub
 M/client.test M [M/client.test]
 M.test M [M.test]
 `, "M", module)
-	if diff := cmp.Diff([]string{"./hub"}, withoutServer(list)); diff != "" {
+	if diff := cmp.Diff([]string{"./internal/hub"}, withoutServer(list)); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -34,13 +34,13 @@ func racePackages() (packages []string, err error) {
 	return packages, nil
 }
 
-// withoutServer returns the packages whose test binaries do not link the root package. Each line of
+// withoutServer returns the packages whose test binaries do not link internal/node. Each line of
 // the list has a package or a test binary, and then all that it imports.
 func withoutServer(list string) (packages []string) {
 	for line := range strings.Lines(list) {
 		paths := strings.Fields(line)
 		tested, isTestBinary := strings.CutSuffix(paths[0], ".test")
-		if isTestBinary && !slices.Contains(paths[1:], module) {
+		if isTestBinary && !slices.Contains(paths[1:], module+"/internal/node") {
 			packages = append(packages, strings.Replace(tested, module, ".", 1))
 		}
 	}

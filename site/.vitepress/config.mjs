@@ -8,7 +8,7 @@ import { redirects, writePages } from '../pages.mjs'
 
 const base = process.env.SITE_BASE ?? '/'
 const served = writePages(fileURLToPath(new URL('../.pages', import.meta.url)))
-const icon = `data:image/svg+xml,${encodeURIComponent(read('console/web/icon.svg'))}`
+const icon = `data:image/svg+xml,${encodeURIComponent(read('internal/server/console/web/icon.svg'))}`
 const summary = read(INDEX).match(/^> .*/gm)
 
 const sidebar = sections().map(({ title, pages }, i) => ({

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/feed/feedtest"
+	"github.com/tidewire/tidewire/internal/testenv/feedtest"
 	"github.com/tidewire/tidewire/storage/mysql"
 )
 

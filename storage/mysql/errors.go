@@ -7,7 +7,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 // ErrConfig means that the options, the server's settings or the grants are wrong, so that trying

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // This file follows a table without a key, such as team_user (team_id, user_id).

@@ -13,11 +13,11 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/feed/feedtest"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/testenv/feedtest"
 	"github.com/tidewire/tidewire/storage/mysql"
 )
 

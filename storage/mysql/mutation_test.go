@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/outbox"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/internal/testenv/mutationtest"
+	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/mutation/mutationtest"
 	"github.com/tidewire/tidewire/storage/mysql"
 	"github.com/tidewire/tidewire/wire"
 )

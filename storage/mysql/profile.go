@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // ProfileTable implements [sqlinfo.Profiler]. It counts up to 100,000 rows, because the estimate in

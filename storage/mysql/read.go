@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/lanes"
-	"github.com/tidewire/tidewire/live/feed"
 )
 
 // fence includes the transactions up to a place.

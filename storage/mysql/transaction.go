@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // transaction collects the changes of the transaction that the decoder is reading, with those that

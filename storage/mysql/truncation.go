@@ -8,9 +8,9 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // A table that is truncated or created again gives its keys to new rows, which must not get the

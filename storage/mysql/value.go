@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 var errValue = errors.New("a value cannot be read")

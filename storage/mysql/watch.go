@@ -10,9 +10,9 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/feed"
 )
 
 // This file looks for what the log does not show: a server that is no longer the primary, and

@@ -13,9 +13,9 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/walltime"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // zones says what the times of a database mean. The adapter's sessions have the zone of the

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/stream"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // AnalyzeSelect implements [sqlinfo.Analyzer]. The statement becomes a temporary view in a

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 // PostgreSQL creates a logical slot only after every transaction that has written has ended, in any

@@ -9,11 +9,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/tidewire/tidewire/internal/activity"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/base/dial"
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/lanes"
-	"github.com/tidewire/tidewire/internal/dial"
 	"github.com/tidewire/tidewire/storage/postgres/internal/connpool"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/storage/postgres"
 )

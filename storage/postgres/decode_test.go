@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 

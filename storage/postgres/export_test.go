@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 // Stream takes messages of pgoutput without a server. Its database follows the table t (id int,

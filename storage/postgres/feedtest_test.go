@@ -10,10 +10,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/feed/feedtest"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/testenv/feedtest"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/stream"
 )

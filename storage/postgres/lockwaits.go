@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/tidewire/tidewire/internal/activity"
+	"github.com/tidewire/tidewire/internal/base/activity"
 )
 
 // commandPattern takes known keywords from the start of a statement. Nothing else of another

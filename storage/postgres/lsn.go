@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 // lsn is a place in the log.

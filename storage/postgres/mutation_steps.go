@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // A transaction with several writes checks deferred constraints after each, as its commit would.

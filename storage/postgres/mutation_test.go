@@ -15,10 +15,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/testenv/mutationtest"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/mutation/mutationtest"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/wire"
 )

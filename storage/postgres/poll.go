@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 const pollInterval = 500 * time.Millisecond

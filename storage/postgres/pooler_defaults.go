@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/finding"
 )
 
 // A pooler can prepare its sessions with SET, as PgBouncer's connect_query does. In a session,

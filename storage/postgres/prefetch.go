@@ -5,7 +5,7 @@ import (
 	"maps"
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // prefetchKey is the context key of a map[row.Name]prefetched.

@@ -3,7 +3,7 @@ package postgres
 import (
 	"strconv"
 
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 const (

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // profileSQL selects the [storedProfile] of each table in the array $1.

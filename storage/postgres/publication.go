@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // coverFor is how long Table tries to get the lock for adding a table to the publication.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // inspect opens a database without a feed, so calls that follow each other use one connection.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 

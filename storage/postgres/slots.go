@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/db/feed"
 	logs "github.com/tidewire/tidewire/stream"
 )
 

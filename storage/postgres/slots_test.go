@@ -4,9 +4,9 @@ import (
 	"context"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/feed/feedtest"
+	"github.com/tidewire/tidewire/internal/testenv/feedtest"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/stream"
 )

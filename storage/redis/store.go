@@ -22,8 +22,8 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/tidewire/tidewire/internal/base/dial"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
-	"github.com/tidewire/tidewire/internal/dial"
 	"github.com/tidewire/tidewire/stream"
 )
 

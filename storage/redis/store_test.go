@@ -14,9 +14,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/streamtest"
 	"github.com/tidewire/tidewire/storage/redis"
 	"github.com/tidewire/tidewire/stream"
-	"github.com/tidewire/tidewire/stream/streamtest"
 )
 
 func TestMain(m *testing.M) {

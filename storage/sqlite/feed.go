@@ -9,11 +9,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 const (

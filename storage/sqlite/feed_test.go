@@ -13,10 +13,10 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/feed/feedtest"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/testenv/feedtest"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 var errInspect = errors.New("sqlite: the database was opened with Inspect and has no change feed")

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 // FindAnswers returns the stored answers that exist for an actor's keys, without the write lock.

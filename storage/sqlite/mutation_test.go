@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/testenv/mutationtest"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/mutation/mutationtest"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/outbox"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 const (

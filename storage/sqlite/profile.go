@@ -3,9 +3,9 @@ package sqlite
 import (
 	"context"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // ProfileTable implements [sqlinfo.Profiler]. It counts up to 100,000 rows.

@@ -3,7 +3,7 @@ package sqlite_test
 import (
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/db/logbatch/logbatchtest"
+	"github.com/tidewire/tidewire/internal/testenv/logbatchtest"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 

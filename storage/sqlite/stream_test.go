@@ -18,9 +18,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/streamtest"
 	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/stream"
-	"github.com/tidewire/tidewire/stream/streamtest"
 )
 
 func TestMain(m *testing.M) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // bind binds values to the parameters. A value is a [row.Value] of a kind that SQLite has, or of a

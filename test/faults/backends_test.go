@@ -23,9 +23,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/tidewire/tidewire/internal/server/app"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/node/app"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/tidewire/tidewire/internal/load"
+	"github.com/tidewire/tidewire/internal/cli/load"
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/tidewire/tidewire/client"
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 )
 
 // With these variables, the test binary is a backend for webhooks, so that it can be killed.

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
 	goclient "github.com/tidewire/tidewire/client"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/node/admin"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // hugeAccount is rounded by whoever parses it as a float.

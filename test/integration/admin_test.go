@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/finding"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/node/access"
 )
 
 var operatorKeys = auth.NewAPIKeys(map[string]auth.Identity{

@@ -5,7 +5,7 @@ package integration_test
 import (
 	"reflect"
 
-	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/hub"
 )
 
 // buffered returns the bytes queued for all connections. No public API reports them, and

@@ -16,11 +16,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/streamtest"
 	"github.com/tidewire/tidewire/stream"
-	"github.com/tidewire/tidewire/stream/streamtest"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -858,7 +858,7 @@ func TestNodeThatIsAloneStartsNothingOfACluster(t *testing.T) {
 				continue
 			}
 			own++
-			if strings.Contains(g, "node/cluster.") || strings.Contains(g, "channels/between.go") {
+			if strings.Contains(g, "internal/node/cluster.") || strings.Contains(g, "channels/between.go") {
 				found = append(found, "the goroutine "+g)
 			}
 		}

@@ -5,11 +5,11 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/tidewire/tidewire"
 	goclient "github.com/tidewire/tidewire/client"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // CONTRIBUTING.md prints the test below as its model.

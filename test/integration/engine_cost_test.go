@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/internal/node/enginetest"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/cluster/enginetest"
 )
 
 // An idle node has two heartbeats and one read of the control log in three seconds, however many

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/node/fallback/fallbacktest"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/protocol/fallback/fallbacktest"
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 

@@ -15,11 +15,11 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/streamtest"
 	"github.com/tidewire/tidewire/stream"
-	"github.com/tidewire/tidewire/stream/streamtest"
 	"github.com/tidewire/tidewire/wire"
 )
 

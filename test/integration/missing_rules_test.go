@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // A Go program gets the defaults of the binary, in whatever order it declares things.

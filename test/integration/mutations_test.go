@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/server/app"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/node/app"
 	"github.com/tidewire/tidewire/storage/sqlite"
 	"github.com/tidewire/tidewire/wire"
 )

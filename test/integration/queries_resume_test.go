@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 )
 
 // A client comes back to the same result after the log has dropped the patches that it missed,

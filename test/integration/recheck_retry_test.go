@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 )
 
 func TestRevocationAppliesWhenAFailedGuardRecovers(t *testing.T) {

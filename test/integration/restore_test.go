@@ -9,7 +9,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/storage/postgres/pglog"
 	"github.com/tidewire/tidewire/storage/sqlite"

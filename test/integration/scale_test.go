@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/streamtest"
 	"github.com/tidewire/tidewire/stream"
-	"github.com/tidewire/tidewire/stream/streamtest"
 )
 
 // traffic counts what goes between the nodes and their engine.

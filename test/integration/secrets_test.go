@@ -11,11 +11,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // anyKey accepts every backend key.

@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/streamtest"
 	"github.com/tidewire/tidewire/storage/nats"
 	"github.com/tidewire/tidewire/storage/redis"
 	"github.com/tidewire/tidewire/stream"
-	"github.com/tidewire/tidewire/stream/streamtest"
 )
 
 // A week passes in a cluster in which nobody has given an order. Names without a log then have

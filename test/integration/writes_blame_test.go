@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/rejection"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/internal/base/rejection"
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/mutation"
 )
 

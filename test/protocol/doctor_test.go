@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/test/player"
+	"github.com/tidewire/tidewire/internal/testenv/player"
 )
 
 // Imported policies pass doctor without the client role, unless a write needs that role.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/test/player"
+	"github.com/tidewire/tidewire/internal/testenv/player"
 )
 
 var record = flag.Bool("record", false, "write the recordings again")

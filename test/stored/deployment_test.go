@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/test/player"
+	"github.com/tidewire/tidewire/internal/testenv/player"
 )
 
 // deployment is the directory and the database of a server.

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tidewire/tidewire/test/player"
+	"github.com/tidewire/tidewire/internal/testenv/player"
 )
 
 var record = flag.Bool("record", false, "write the archives that are missing from testdata")

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/test/player"
+	"github.com/tidewire/tidewire/internal/testenv/player"
 )
 
 // The archive has idempotency keys, waiting committed events, a document, and the log and the

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/test/player"
+	"github.com/tidewire/tidewire/internal/testenv/player"
 )
 
 // policySchema has each part of a fingerprint: policies, a function, an inner table and grants.

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/player"
 	"github.com/tidewire/tidewire/stream"
-	"github.com/tidewire/tidewire/test/player"
 )
 
 // Since e2545df, logs have a marker that tells an upgrade in place from a restored backup. Both

@@ -15,9 +15,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/test/player"
+	"github.com/tidewire/tidewire/internal/testenv/player"
 )
 
 // The archives of these tests have the files that the released binary left when it was stopped.

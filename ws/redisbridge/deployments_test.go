@@ -13,7 +13,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/ws/bridge/bridgetest"
+	"github.com/tidewire/tidewire/internal/testenv/bridgetest"
 	"github.com/tidewire/tidewire/ws/redisbridge"
 )
 

@@ -16,9 +16,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/bridgetest"
 	"github.com/tidewire/tidewire/ws"
 	"github.com/tidewire/tidewire/ws/bridge"
-	"github.com/tidewire/tidewire/ws/bridge/bridgetest"
 	"github.com/tidewire/tidewire/ws/redisbridge"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 type database struct{ feed.Database }

@@ -3,8 +3,8 @@ package logbatch
 import (
 	"context"
 
-	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/base/logs"
 	"github.com/tidewire/tidewire/stream"
 )
 

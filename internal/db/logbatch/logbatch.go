@@ -7,8 +7,8 @@ package logbatch
 import (
 	"context"
 
-	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/internal/workers"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/base/workers"
 	"github.com/tidewire/tidewire/stream"
 )
 

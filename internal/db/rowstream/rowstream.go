@@ -12,8 +12,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // The errors of a read that was ended early. Its snapshot cannot be used afterwards.

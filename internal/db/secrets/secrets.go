@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/snake"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/base/snake"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // These match names in snake_case.

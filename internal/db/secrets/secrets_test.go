@@ -3,8 +3,8 @@ package secrets_test
 import (
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/secrets"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 func TestMarkGoesByNameTypeAndKeys(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"regexp"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // Catalog reads the schema of a database. Each read is at most one statement, and only Predicate,

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // ForUsers returns shared SQL in the form in which users can run it in a session of their own. With

@@ -3,8 +3,8 @@ package sqldialect_test
 import (
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 func TestStatementsForUsersOfMySQLHaveBackticks(t *testing.T) {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/tidewire/tidewire/internal/activity"
-	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/lanes"
-	"github.com/tidewire/tidewire/internal/finding"
-	"github.com/tidewire/tidewire/live/feed"
 )
 
 // Attached is what PostgreSQL's adapter shares with other packages without exporting it.

@@ -3,7 +3,7 @@ package sqlinfo
 import (
 	"slices"
 
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // ForeignKey is a declared reference: Columns equal Targets of the table Target, pair by pair.

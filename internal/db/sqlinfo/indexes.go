@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // Index describes an index as the catalog has it.

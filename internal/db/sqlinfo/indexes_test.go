@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // unique returns a unique index. Each column is a name, or a name and a collation as in "a/nocase".

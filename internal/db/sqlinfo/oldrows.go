@@ -3,7 +3,7 @@ package sqlinfo
 import (
 	"slices"
 
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // MaxOldRowBytes bounds the index that restores the old rows of one table, for the live results

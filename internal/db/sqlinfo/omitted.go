@@ -1,8 +1,8 @@
 package sqlinfo
 
 import (
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // OmissionObserver learns which keys a transaction frees and takes, if the feed replaces its

@@ -1,6 +1,6 @@
 package sqlinfo
 
-import "github.com/tidewire/tidewire/live/feed"
+import "github.com/tidewire/tidewire/internal/db/feed"
 
 // Sifter is a [feed.InvalidatingSink] that can pick the changes that it needs from a transaction
 // that is too large to deliver. The feed still commits that transaction with one [feed.Invalidate]

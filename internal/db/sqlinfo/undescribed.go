@@ -1,6 +1,6 @@
 package sqlinfo
 
-import "github.com/tidewire/tidewire/live/row"
+import "github.com/tidewire/tidewire/internal/db/row"
 
 // undescribed is not the name of a table in any database.
 const undescribed = "\x00"

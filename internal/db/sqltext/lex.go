@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/base/claims"
 )
 
 const actorPrefix = "actor."

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // Statement is one statement of a batch. It may stay prepared while Table is the same pointer.

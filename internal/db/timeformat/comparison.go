@@ -1,8 +1,8 @@
 package timeformat
 
 import (
-	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // Comparison is a stored column that a compiled condition compares with $now.

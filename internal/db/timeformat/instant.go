@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // Reader reads the values of a column that has no time type as instants, each by its own form. An

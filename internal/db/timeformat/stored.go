@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // ParseInstant reads a time with a zone, as in RFC 3339.

@@ -24,9 +24,9 @@ import (
 	"maps"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/claims"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/base/claims"
+	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/wire"
 )
 

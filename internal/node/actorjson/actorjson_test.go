@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/claims"
+	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 func TestBothShapesGiveTheAttributesOfTheirActor(t *testing.T) {

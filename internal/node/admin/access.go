@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/activity"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
 // permission says who may use a route besides the admin role.

@@ -19,19 +19,19 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/activity"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/clients/sessions"
-	"github.com/tidewire/tidewire/internal/node/committed"
+	"github.com/tidewire/tidewire/internal/node/cluster"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
+	"github.com/tidewire/tidewire/internal/node/mutations"
+	"github.com/tidewire/tidewire/internal/node/queries"
 	"github.com/tidewire/tidewire/internal/node/requests"
+	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
-	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/node/cluster"
-	"github.com/tidewire/tidewire/node/mutations"
-	"github.com/tidewire/tidewire/node/queries"
-	"github.com/tidewire/tidewire/node/rest"
+	"github.com/tidewire/tidewire/internal/node/webhooks/committed"
 )
 
 // Config holds the parts of a node.

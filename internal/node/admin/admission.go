@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
 

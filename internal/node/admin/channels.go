@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/top"
+	"github.com/tidewire/tidewire/internal/base/top"
+	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/activity"
-	"github.com/tidewire/tidewire/internal/finding"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
 

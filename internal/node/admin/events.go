@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/activity"
-	"github.com/tidewire/tidewire/internal/rejection"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/base/rejection"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/advise"
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/query/advise"
 	"github.com/tidewire/tidewire/wire"
 )
 

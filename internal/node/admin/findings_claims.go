@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/claims"
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/claims"
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/node/access"
 )
 
 // claimFindings reports the claims that the queries of connected actors read as NULL. Such an actor

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/rejection"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/base/rejection"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
 func TestOnlyBlamedClaimsThatAreNotOptionalAreMissing(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/finding"
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 // diagnoseTime bounds the question to the database about a feed that is down.

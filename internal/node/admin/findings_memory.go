@@ -3,7 +3,7 @@ package admin
 import (
 	"fmt"
 
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/finding"
 )
 
 // tightPercent is the share of limits.related_bytes from which it is reported. The shipped alert

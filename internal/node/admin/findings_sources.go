@@ -3,7 +3,7 @@ package admin
 import (
 	"sync"
 
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/finding"
 )
 
 // FindingSource is a part of the server, outside the node, that can have problems.

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/tidewire/tidewire/internal/activity"
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/failing"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/node/access"
 )
 
 // storageFindings reports the documents and the durable streams that cannot be written or read.

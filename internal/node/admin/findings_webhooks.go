@@ -3,7 +3,7 @@ package admin
 import (
 	"fmt"
 
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/finding"
 )
 
 func (a *API) webhookFindings() []finding.Finding {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/consolelink"
-	"github.com/tidewire/tidewire/node/cluster"
-	"github.com/tidewire/tidewire/node/rest"
+	"github.com/tidewire/tidewire/internal/node/admin/consolelink"
+	"github.com/tidewire/tidewire/internal/node/cluster"
+	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/tidewire/tidewire/node/rest"
+	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -4,10 +4,10 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/buildinfo"
-	"github.com/tidewire/tidewire/internal/node/committed"
+	"github.com/tidewire/tidewire/internal/base/buildinfo"
 	"github.com/tidewire/tidewire/internal/node/health"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
+	"github.com/tidewire/tidewire/internal/node/webhooks/committed"
 )
 
 // Node describes a node of the cluster.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/activity"
-	"github.com/tidewire/tidewire/internal/finding"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/node/asking"
-	"github.com/tidewire/tidewire/node/cluster"
+	"github.com/tidewire/tidewire/internal/node/cluster"
 )
 
 // A request to reload reaches another node twice: forwarded over HTTP, which reports the outcome,

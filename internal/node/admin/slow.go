@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/node/session"
+	"github.com/tidewire/tidewire/internal/node/session"
 )
 
 const maxSlow = 100

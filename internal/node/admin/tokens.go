@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/activity"
-	"github.com/tidewire/tidewire/internal/rejection"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/base/rejection"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/activity"
-	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/node/dialect"
-	"github.com/tidewire/tidewire/node/session"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/hub"
+	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/node/protocol/dialect"
+	"github.com/tidewire/tidewire/internal/node/session"
 	"github.com/tidewire/tidewire/wire"
 )
 

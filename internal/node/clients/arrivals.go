@@ -3,7 +3,7 @@ package clients
 import (
 	"sync"
 
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
 // Arrivals are the clients that a holder has not registered yet, because they are being

@@ -3,7 +3,7 @@ package clients
 import (
 	"time"
 
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
 // Filter selects connections for [Holder.List].

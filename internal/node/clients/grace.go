@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/timing"
+	"github.com/tidewire/tidewire/internal/base/timing"
 )
 
 // Grace is the time for which a client keeps its access while a check of it fails. It lasts between

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
 // ErrWithdrawn means that a grant no longer stands, as after a logout.

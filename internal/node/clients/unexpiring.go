@@ -3,8 +3,8 @@ package clients
 import (
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
 // GuardLifetime is how long the answer of a guard lasts for a client whose grant has no expiry,

@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/node/source"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -7,9 +7,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // This file decides when the changed webhook is sent. Its queue is the table: see queue.go.

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/activity"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/base/rejection"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
-	"github.com/tidewire/tidewire/internal/rejection"
-	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/finding"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // Declared is a declaration as [FindConflicts] needs it.

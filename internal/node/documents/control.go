@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/base/workers"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/internal/workers"
 )
 
 // This file has what a node does to all sockets, or to those of an actor.

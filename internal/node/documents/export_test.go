@@ -1,8 +1,8 @@
 package documents
 
 import (
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // SelectKeys serves the tests that need a database, whose helpers import this package.

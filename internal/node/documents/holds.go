@@ -3,8 +3,8 @@ package documents
 import (
 	"context"
 
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/node/access"
 )
 
 // holds are the row guards of all aliases of a document, for one action. Their answer is yes only

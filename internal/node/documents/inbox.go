@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // inbox is the work of a document's pump, a goroutine that exists while there is some.

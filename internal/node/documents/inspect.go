@@ -6,10 +6,10 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/tidewire/tidewire/internal/base/top"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/failing"
-	"github.com/tidewire/tidewire/internal/top"
-	"github.com/tidewire/tidewire/node/access"
 )
 
 type counters struct {

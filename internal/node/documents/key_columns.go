@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/exactkey"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/exactkey"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // keyColumn is a column that has a part of a document's identity.

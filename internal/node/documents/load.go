@@ -4,12 +4,12 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/activity"
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // maxUnmerged is the size at which a load merges the rows that have arrived. Most documents are

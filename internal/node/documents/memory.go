@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
 func declared(pattern, updates string, key ...string) Declared {

@@ -1,7 +1,7 @@
 package documents
 
 import (
-	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
 )
 

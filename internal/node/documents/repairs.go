@@ -4,8 +4,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // storedRow names a row of a table of updates.

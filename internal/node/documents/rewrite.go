@@ -3,8 +3,8 @@ package documents
 import (
 	"context"
 
-	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/write"
 )
 
 // standing is a row's place in the queue of the changed webhook. Only rows with the same standing

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"hash/fnv"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/documents/yupdate"
-	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/write"
 )
 
 // readSeeded is [document.readRows] for a document that is being opened. If it has no rows, the

@@ -6,14 +6,14 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/keyreuse/owntable"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/mutation"
 )
 

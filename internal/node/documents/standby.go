@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/node/access"
 )
 
 // standby is an address of a Hocuspocus socket whose document a guard has denied, or is unreadable.

@@ -31,17 +31,17 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/tidewire/tidewire/hub"
-	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/internal/base/logs"
+	"github.com/tidewire/tidewire/internal/base/ratelog"
+	"github.com/tidewire/tidewire/internal/hub"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/failing"
 	"github.com/tidewire/tidewire/internal/node/keyreuse"
 	"github.com/tidewire/tidewire/internal/node/requests"
+	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
-	"github.com/tidewire/tidewire/internal/ratelog"
-	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/node/rest"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/browser"
 	"github.com/tidewire/tidewire/internal/node/requests"
-	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/node/rest"
+	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/workers"
+	"github.com/tidewire/tidewire/internal/base/workers"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/base/rejection"
+	"github.com/tidewire/tidewire/internal/hub"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/internal/rejection"
-	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/node/source"
+	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -3,7 +3,7 @@ package durable
 import (
 	"time"
 
-	"github.com/tidewire/tidewire/internal/rejection"
+	"github.com/tidewire/tidewire/internal/base/rejection"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
 )

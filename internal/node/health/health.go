@@ -20,8 +20,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/base/backoff"
 )
 
 const (

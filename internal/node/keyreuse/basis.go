@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 )
 
 // basisLifetime is how long an edited policy can go unnoticed in records.

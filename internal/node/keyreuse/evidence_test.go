@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 )
 
 func TestTablesInWhichAReuseCanGoUnnoticed(t *testing.T) {

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/internal/base/logs"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/stream"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 // pageEvents bounds the events of a page.

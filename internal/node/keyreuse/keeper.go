@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/base/logs"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
-	"github.com/tidewire/tidewire/internal/logs"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 	"github.com/tidewire/tidewire/stream"
 )
 

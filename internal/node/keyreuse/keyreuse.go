@@ -25,9 +25,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/live/feed"
 )
 
 // Link is the [rowguard.Link] of a part of the node whose data can outlive a row.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // Reset implements [feed.Sink].

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/node/access"
 )
 
 func TestReuseShowsWhileDeletionsFillTheQueue(t *testing.T) {

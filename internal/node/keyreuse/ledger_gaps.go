@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // gap is a part of SQLite's log that the feed has left out: what came before the node's start, or a

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
-	"github.com/tidewire/tidewire/live/feed"
 	"github.com/tidewire/tidewire/stream"
 )
 

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/lanes"
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 )
 
 // maxMembers bounds the memberships of one table that a record lists. With more, one hash stands

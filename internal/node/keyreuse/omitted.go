@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 )
 
 // PostgreSQL's feed does not deliver the rows of a TRUNCATE, or of a transaction that is too large.

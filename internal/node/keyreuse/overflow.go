@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 const (

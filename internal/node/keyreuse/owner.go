@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 )
 
 // rowEvent is the effect of one transaction on a row. What a read finds counts as an update.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 )
 
 func TestRevisionFindsAnotherAudience(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/tidewire/tidewire/internal/logs"
+	"github.com/tidewire/tidewire/internal/base/logs"
 	"github.com/tidewire/tidewire/stream"
 )
 

@@ -1,6 +1,6 @@
 package keyreuse
 
-import "github.com/tidewire/tidewire/live/row"
+import "github.com/tidewire/tidewire/internal/db/row"
 
 // The feed delivers the update of a key as a deletion and an insert. If the same transaction has
 // freed that key, it looks like a row that is saved. But it is another row, although it may have

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/base/logs"
+	"github.com/tidewire/tidewire/internal/base/workers"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/internal/logs"
-	"github.com/tidewire/tidewire/internal/workers"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 	"github.com/tidewire/tidewire/stream"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/base/logs"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
-	"github.com/tidewire/tidewire/internal/logs"
 	"github.com/tidewire/tidewire/stream"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
-	"github.com/tidewire/tidewire/live/feed"
 )
 
 // This file judges a row that was read while the feed is down or behind. The deletion of an earlier

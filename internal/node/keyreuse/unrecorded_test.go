@@ -3,7 +3,7 @@ package keyreuse
 import (
 	"testing"
 
-	"github.com/tidewire/tidewire/live/feed"
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 func TestInsertThatArrivesWithAReplayedDeletionIsAReuse(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/base/top"
+	"github.com/tidewire/tidewire/internal/base/workers"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/internal/top"
-	"github.com/tidewire/tidewire/internal/workers"
-	"github.com/tidewire/tidewire/node/access"
 )
 
 // This file has what a node does to all waiting requests, or to those of an actor.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/barrier"
+	"github.com/tidewire/tidewire/internal/hub/barrier"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -1,7 +1,7 @@
 package requests
 
 import (
-	"github.com/tidewire/tidewire/internal/attach"
+	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/node/keyreuse"
 )
 

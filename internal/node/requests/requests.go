@@ -18,11 +18,11 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tidewire/tidewire/internal/barrier"
-	"github.com/tidewire/tidewire/internal/budget"
+	"github.com/tidewire/tidewire/internal/base/budget"
+	"github.com/tidewire/tidewire/internal/base/ratelog"
+	"github.com/tidewire/tidewire/internal/hub/barrier"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/internal/ratelog"
-	"github.com/tidewire/tidewire/node/access"
 )
 
 // Config is what [Requests] need. All of it is required but Barrier.

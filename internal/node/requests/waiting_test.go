@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
 // A stream lasts long. It must not keep the name of everybody who is disconnected meanwhile.

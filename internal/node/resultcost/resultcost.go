@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/attach"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/base/attach"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
 // Result is an open result. Its actor and input are those of one of its subscribers.

@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/tidewire/tidewire/internal/barrier"
-	"github.com/tidewire/tidewire/internal/claims"
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/base/claims"
+	"github.com/tidewire/tidewire/internal/hub/barrier"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
+	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/barrier"
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
+	"github.com/tidewire/tidewire/internal/hub/barrier"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 )
 
 const (

@@ -1,6 +1,6 @@
 package rowguard
 
-import "github.com/tidewire/tidewire/internal/db/rowcheck"
+import "github.com/tidewire/tidewire/internal/live/rowcheck"
 
 // The holds of a check form a linked list. Nearly all checks have one hold, for which a slice or a
 // set would cost more than the hold itself.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/barrier"
+	"github.com/tidewire/tidewire/internal/hub/barrier"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/rowcheck"
-	"github.com/tidewire/tidewire/node/access"
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/node/webhooks"
+	"github.com/tidewire/tidewire/internal/server/app"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/node/app"
 	"github.com/tidewire/tidewire/storage/nats"
 	"github.com/tidewire/tidewire/storage/postgres/pglog"
 	"github.com/tidewire/tidewire/storage/redis"

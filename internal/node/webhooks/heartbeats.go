@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/backoff"
+	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/stream"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/node/enginetest"
+	"github.com/tidewire/tidewire/internal/node/cluster/enginetest"
 	"github.com/tidewire/tidewire/stream"
 )
 

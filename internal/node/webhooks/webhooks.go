@@ -30,7 +30,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/ratelog"
+	"github.com/tidewire/tidewire/internal/base/ratelog"
 	"github.com/tidewire/tidewire/stream"
 )
 

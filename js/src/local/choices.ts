@@ -1,5 +1,5 @@
 /**
- * Adds the inputs `filter` and `sort` to the shape of a query, as live/query/filter.go does on the
+ * Adds the inputs `filter` and `sort` to the shape of a query, as internal/query/filter.go does on the
  * server. The cases in spec/vectors/filter.json hold both to the same results.
  *
  * There is no shape for what the server would reject, nor for a test that only the database can

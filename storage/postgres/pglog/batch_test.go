@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/logbatch/logbatchtest"
 	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/logbatchtest"
 	"github.com/tidewire/tidewire/storage/postgres/pglog"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/tidewire/tidewire/internal/base/dial"
 	"github.com/tidewire/tidewire/internal/db/dburl"
-	"github.com/tidewire/tidewire/internal/dial"
 	"github.com/tidewire/tidewire/storage/postgres/internal/connpool"
 )
 

@@ -21,14 +21,14 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 

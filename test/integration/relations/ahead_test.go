@@ -4,10 +4,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/base/timing"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/internal/timing"
 )
 
 // startEvaluated returns a page with task 1 in the first lane, and a query for the second lane.

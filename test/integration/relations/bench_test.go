@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // Each of 2,000 users is in 10 of 200 projects, and follows the first 50 of their tasks. The time

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 func serve(t *testing.T, db *database) *app.Server {

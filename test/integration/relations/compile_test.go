@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // The compiled SQL, and the evaluation in memory over the watched rows alone, give the database's

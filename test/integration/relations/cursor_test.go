@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 func TestCursorsFollowTheOrderOfTheDatabase(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // User 1 is banned from the boards 1 and 2, of which the second ban is lifted. User 2 has banned

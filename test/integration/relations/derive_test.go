@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 func TestNarrowerConditionOnTheParentReadsNothing(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/row"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 )
 
 func processCPU() time.Duration {

@@ -14,12 +14,12 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/base/timing"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/internal/timing"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // rawPage is a connection whose frames a test reads one by one.

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // This is [TestEachFrameIsAStateThatItsActorMaySee] for [workspace.hasExactKeys].

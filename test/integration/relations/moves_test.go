@@ -7,12 +7,12 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/base/timing"
+	"github.com/tidewire/tidewire/internal/live"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/internal/timing"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // Ann is a member of the projects 1, 2 and 4. Project 4 is empty.

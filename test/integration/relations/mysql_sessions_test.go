@@ -3,9 +3,9 @@ package relations_test
 import (
 	"testing"
 
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // readTogether reads a query for several actors in one snapshot, and so on one connection.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // checkSharing makes sure that the trial tests gates where the rules allow them. A translated

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // generatorOfRules returns the workspace of a seed, and a function that chooses its queries.

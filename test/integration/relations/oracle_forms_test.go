@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/internal/live"
 )
 
 // ruleForm is how the rules of a [workspace] reach the engine. A seed gives the same rules, queries

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/rowedit"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/row"
+	"github.com/tidewire/tidewire/internal/base/rowedit"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live"
 )
 
 // replica is a client's copy of a result. Applying a frame returns another one.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // This is [TestEachFrameIsAStateThatItsActorMaySee] with a feed for which nearly every transaction

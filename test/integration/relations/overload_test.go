@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/base/timing"
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/internal/timing"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // overloadable is an engine over the tenants' tables whose feed can be kept waiting for a worker.

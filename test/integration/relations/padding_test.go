@@ -3,8 +3,8 @@ package relations_test
 import (
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 func TestIncludeByAPaddedColumnTellsTextKeysApart(t *testing.T) {

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/syntax"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/query/syntax"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // On MySQL, the oracle of a [world] is the application's own SQL in its own session. It compares

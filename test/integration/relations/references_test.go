@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 func declareTables(t *testing.T, e *engine, names ...string) {

@@ -3,8 +3,8 @@ package relations_test
 import (
 	"testing"
 
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 func TestFeedResetSendsOnlyResultsThatDiffer(t *testing.T) {

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/client"
-	"github.com/tidewire/tidewire/internal/timing"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/base/timing"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // inboxSize is the number of chats in a [slowInbox]. Each has one large message.

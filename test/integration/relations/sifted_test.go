@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // backfill changes the 300 messages of channel 9, which nobody shows. That is over the limit of

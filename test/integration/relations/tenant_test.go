@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/db/rulecost"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/query/rulecost"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/row"
 )
 
 // In a tenant test, the people 1 to 4 work in company 1, with the channels 1 to 3. The third is

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/feed"
 )
 
 func heapBytes() int64 {

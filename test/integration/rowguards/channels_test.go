@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
 	goclient "github.com/tidewire/tidewire/client"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/wire"

@@ -8,7 +8,7 @@ import (
 	"github.com/coder/websocket"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )

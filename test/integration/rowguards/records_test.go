@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/base/logs"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
-	"github.com/tidewire/tidewire/internal/logs"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/object"

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/feed"
 )
 
 // forgetful is a database that knows none of the deletions in its feed, as after a failover.

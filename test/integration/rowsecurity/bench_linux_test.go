@@ -15,9 +15,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/live"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 

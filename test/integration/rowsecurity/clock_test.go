@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 func TestIntervalsUnderPoliciesWithTheClockOrAnUnfollowedTable(t *testing.T) {

@@ -3,8 +3,8 @@ package rowsecurity_test
 import (
 	"testing"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live/query"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/wire"
 )
 

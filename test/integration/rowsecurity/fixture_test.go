@@ -20,13 +20,13 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"go.uber.org/goleak"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/live"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -15,9 +15,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live/query"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // secrets adds a table without an entity to teams. User 1 sees both documents and one secret.

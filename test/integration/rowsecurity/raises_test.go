@@ -3,7 +3,7 @@ package rowsecurity_test
 import (
 	"testing"
 
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/wire"
 )
 

@@ -9,9 +9,9 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/write"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/write"
 )
 
 // declarePrices lets everybody write the rows whose fee only the way "private column" shows.

@@ -1,8 +1,8 @@
 package rowsecurity_test
 
 import (
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live/write"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/write"
 )
 
 // declareChanges adds the writes that find their documents in other ways than a plain update.

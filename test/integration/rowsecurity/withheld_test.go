@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // withheld gives signed-in users all grants. Of these tables, the other roles may read only topics.

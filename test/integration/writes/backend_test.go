@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/mutation"
-	"github.com/tidewire/tidewire/node/access"
 	"github.com/tidewire/tidewire/wire"
 )
 

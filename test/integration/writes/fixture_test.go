@@ -19,12 +19,12 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.M{M: m}) }

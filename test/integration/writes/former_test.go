@@ -4,9 +4,9 @@ import (
 	"context"
 	"testing"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/base/timing"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/internal/timing"
 )
 
 // onPostgreSQL runs a test with hand-written rules and with policies, behind a meter. The node

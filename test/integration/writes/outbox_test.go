@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/db/outbox"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/storage/mysql"
 	"github.com/tidewire/tidewire/storage/postgres"

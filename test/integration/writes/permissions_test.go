@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live"
+	"github.com/tidewire/tidewire/internal/live"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )

@@ -3,9 +3,9 @@ package writes_test
 import (
 	"testing"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/internal/timing"
-	"github.com/tidewire/tidewire/live/query"
+	"github.com/tidewire/tidewire/internal/base/timing"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // This test is not parallel, because it changes a deadline of the whole process.

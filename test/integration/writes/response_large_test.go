@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 // serveParts declares a table whose primary key is some of the columns id, code, lot and made.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
 )
 
 const annAndBob = "DELETE FROM people; INSERT INTO people (id, name) VALUES (1, 'x'); INSERT INTO people (id, owner, salary) VALUES (2, 'bob', 9002)"

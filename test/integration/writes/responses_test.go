@@ -15,13 +15,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	"github.com/tidewire/tidewire/internal/base/timing"
+	"github.com/tidewire/tidewire/internal/live"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
-	"github.com/tidewire/tidewire/internal/timing"
-	"github.com/tidewire/tidewire/live"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/internal/write"
 )
 
 // Everybody may write people, and see their names. All salaries are 7001.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/live/query"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 func (w *world) createAccounts() {

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
-	"github.com/tidewire/tidewire/live/query"
-	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/internal/write"
 )
 
 var openTicket = tidewire.Write{Steps: []tidewire.Step{

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tidewire/tidewire"
+	tidewire "github.com/tidewire/tidewire/internal/node"
 )
 
 func TestFortyBuyersOfTenItemsBuyTen(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/hub"
+	"github.com/tidewire/tidewire/internal/base/top"
+	"github.com/tidewire/tidewire/internal/hub"
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/internal/top"
-	"github.com/tidewire/tidewire/node/access"
-	"github.com/tidewire/tidewire/node/session"
+	"github.com/tidewire/tidewire/internal/node/session"
 	"github.com/tidewire/tidewire/wire"
 )
 

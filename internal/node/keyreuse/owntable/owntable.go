@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/lanes"
-	"github.com/tidewire/tidewire/live/feed"
-	"github.com/tidewire/tidewire/live/row"
-	"github.com/tidewire/tidewire/live/write"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/mutation"
 )
 

@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"errors"
+	"log/slog"
+	"math"
+	"runtime/debug"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+
+	"github.com/tidewire/tidewire/internal/base/units"
+	"github.com/tidewire/tidewire/internal/server/config"
+)
+
+// softLimitPercent leaves a part of the container's memory for what Go's collector does not count,
+// such as socket buffers and SQLite's pages.
+const softLimitPercent = 90
+
+// cgroupMemory returns the memory limit of the process's cgroup, or zero if there is none.
+func cgroupMemory() (int64, error) {
+	limit, err := memlimit.FromCgroup()
+	if errors.Is(err, memlimit.ErrNoLimit) || errors.Is(err, memlimit.ErrNoCgroup) || errors.Is(err, memlimit.ErrCgroupsNotSupported) {
+		return 0, nil
+	}
+	return int64(min(limit, math.MaxInt64)), err
+}
+
+// fitMemory adapts the defaults of a loaded configuration, and Go's collector, to the memory that
+// the process may use.
+func (c *serveCmd) fitMemory(p *program, cfg *config.Config, logger *slog.Logger) error {
+	memory, source := p.limitMemory(logger)
+	if memory == 0 {
+		return nil
+	}
+	given, err := c.givenKeys(p)
+	if err != nil {
+		return err
+	}
+	fit := cfg.FitMemory(memory, given)
+	for _, l := range fit.Lowered {
+		logger.Info("a default is lowered to fit the memory limit", "key", l.Key, "from", l.From, "to", l.To, "memory", memory, "source", source)
+	}
+	if fit.RelatedBytes > 0 {
+		logger.Info("a default follows the memory limit", "key", "limits.related_bytes", "to", fit.RelatedBytes, "memory", memory, "source", source)
+	}
+	if len(fit.Excessive) > 0 {
+		logger.Warn("these settings allow more memory than the process may use; lower them, or raise its limit",
+			"keys", fit.Excessive, "need", fit.Need, "memory", memory, "source", source)
+	}
+	return nil
+}
+
+// limitMemory returns the memory that the process may use and what says so, or zero. In a container
+// it also sets Go's soft limit, unless GOMEMLIMIT has done that.
+func (p *program) limitMemory(logger *slog.Logger) (bytes int64, source string) {
+	var container int64
+	if p.containerMemory != nil {
+		var err error
+		container, err = p.containerMemory()
+		if err != nil {
+			logger.Info("the memory limit of the container is unknown; set GOMEMLIMIT if there is one", "error", err)
+		}
+	}
+	setting := p.getenv("GOMEMLIMIT")
+	soft, _ := units.Bytes(setting) // The runtime has checked it, and "off" is no limit.
+	switch {
+	case container == 0:
+		return soft, "GOMEMLIMIT"
+	case setting == "":
+		soft = container / 100 * softLimitPercent
+		debug.SetMemoryLimit(soft)
+		logger.Info("the soft memory limit follows the container's", "soft_limit", soft, "memory", container)
+	case soft > container:
+		logger.Warn("GOMEMLIMIT is above the memory limit of the container", "GOMEMLIMIT", setting, "memory", container)
+	}
+	return container, "cgroup"
+}

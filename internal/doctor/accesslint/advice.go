@@ -1,0 +1,39 @@
+package accesslint
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/server/config"
+)
+
+// Advise returns the advice for queries, then that for mutations.
+func Advise(cfg config.Config) (all []finding.Finding) {
+	for _, q := range cfg.Queries {
+		p := &prober{cfg: cfg, subject: declaration{"query", q.Name}, open: openGuard.MatchString(q.Guard)}
+		p.query(q)
+		all = append(all, p.found...)
+	}
+	for _, m := range plainWrites(cfg) {
+		all = append(all, probingWrite(cfg, m)...)
+	}
+	return append(all, ReturnedBySecondEntities(cfg)...)
+}
+
+// entityNamed returns the zero value if there is no such entity.
+func entityNamed(cfg config.Config, name string) config.Entity {
+	if i := slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return strings.EqualFold(e.Name, name) }); i >= 0 {
+		return cfg.Entities[i]
+	}
+	return config.Entity{}
+}
+
+// entitiesOver returns the entities of a table, which is named in lower case without its schema.
+func entitiesOver(cfg config.Config, table string) []config.Entity {
+	return slices.DeleteFunc(slices.Clone(cfg.Entities), func(e config.Entity) bool { return tableOf(e) != table })
+}
+
+func hasName(list []string, name string) bool {
+	return slices.ContainsFunc(list, func(item string) bool { return strings.EqualFold(item, name) })
+}

@@ -1,0 +1,159 @@
+// Package batch reads one query for many inputs in as few statements as the database allows.
+// Inputs share the equal rows that they receive.
+package batch
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/rowstream"
+	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/query/plans"
+)
+
+// Form is the read of one input, in the form in which a statement can combine it with others.
+type Form struct {
+	// Many has the input's arguments. Inputs with the same SQL can share a statement.
+	query.Many
+	branch *plans.Branch // nil unless that statement is a union
+}
+
+// FormOf returns the read of at most limit rows. ok is false if it is best done alone.
+func FormOf(b *query.Bound, limit int) (_ Form, ok bool) {
+	if branchOf := plans.Of(b.Query).Branch; branchOf != nil {
+		if branch, ok := branchOf(b, limit); ok {
+			sql := branch.Rows + " LIMIT " + strconv.Itoa(branch.Limit)
+			return Form{query.Many{SQL: sql, Args: branch.Args}, &branch}, true
+		}
+	}
+	many, ok := b.Many(limit)
+	return Form{Many: many}, ok
+}
+
+// Statement reads for many inputs. The caller numbers the inputs.
+type Statement struct {
+	batch  feed.Batch
+	branch *plans.Branch // see [Form]
+	inputs [][]int       // for each element of batch.Args, the inputs that have these arguments
+	byArgs map[string]int
+}
+
+// NewStatement returns a statement without inputs, whose rows are those of table.
+func NewStatement(table *row.Table, form Form) *Statement {
+	return &Statement{
+		batch:  feed.Batch{Table: table, SQL: form.SQL, Shared: form.Shared},
+		branch: form.branch,
+		byArgs: map[string]int{},
+	}
+}
+
+// Add adds an input with its [query.Many.Args]. Equal arguments are read once.
+func (st *Statement) Add(input int, args []any) {
+	key := fmt.Sprintf("%#v", args)
+	at, known := st.byArgs[key]
+	if !known {
+		at = len(st.batch.Args)
+		st.byArgs[key] = at
+		st.batch.Args = append(st.batch.Args, args)
+		st.inputs = append(st.inputs, nil)
+	}
+	st.inputs[at] = append(st.inputs[at], input)
+}
+
+// Run passes each row of an input to a sink, and calls complete as soon as an input has all its
+// rows. After an error, the inputs that are not complete may lack rows. complete may be nil.
+func (st *Statement) Run(ctx context.Context, s feed.BatchSnapshot, copies *Copies, to rowstream.Sink, complete func(input int)) error {
+	next := 0
+	completeBefore := func(end int) {
+		for ; next < end && complete != nil; next++ {
+			for _, input := range st.inputs[next] {
+				complete(input)
+			}
+		}
+	}
+	take := func(at int, r row.Row) error {
+		completeBefore(at)
+		r = copies.Share(st.batch.Table, r)
+		for _, input := range st.inputs[at] {
+			if err := to.Take(input, r); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	for first := 0; first < len(st.inputs); first += st.partSize() {
+		end := min(first+st.partSize(), len(st.inputs))
+		part := st.batch
+		if st.branch != nil {
+			part = union(part.Table, *st.branch, part.Args[first:end])
+		}
+		takeOfPart := func(at int, r row.Row) error { return take(first+at, r) }
+		if err := rowstream.SelectMany(ctx, s, part, rowstream.Sink{Take: takeOfPart, RowLimit: to.RowLimit}); err != nil {
+			return err
+		}
+		completeBefore(end)
+	}
+	return nil
+}
+
+// partSize returns for how many lists of arguments the database reads at once.
+func (st *Statement) partSize() int {
+	if st.branch == nil {
+		return max(len(st.inputs), 1)
+	}
+	return branchesPerUnion(*st.branch)
+}
+
+// Count returns how many statements the database gets. Only a large union takes more than one.
+func (st *Statement) Count() int { return (len(st.inputs) + st.partSize() - 1) / st.partSize() }
+
+// Alone returns the context for a statement that reads a query for one input. A statement for many
+// inputs can stay prepared, because no plan knows their arguments.
+func Alone(ctx context.Context, q *query.Query) context.Context {
+	if !plans.Of(q).Unprepared {
+		return ctx
+	}
+	work := lanes.WorkOf(ctx)
+	work.Unprepared = true
+	return lanes.With(ctx, work)
+}
+
+// Select reads at most limit rows for each bound, and returns the number of statements. The sink
+// gets each row, which is of the given table, and the index of its bound.
+func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*query.Bound, limit int, to rowstream.Sink) (statements int, err error) {
+	var copies Copies
+	bySQL := map[string]*Statement{}
+	batcher, batching := s.(feed.BatchSnapshot)
+	for i, b := range bounds {
+		var many Form
+		joins := batching && len(bounds) > 1
+		if joins { // Writing a statement is a large part of what a read costs the server.
+			many, joins = FormOf(b, limit)
+		}
+		if joins {
+			if bySQL[many.SQL] == nil {
+				bySQL[many.SQL] = NewStatement(table, many)
+			}
+			bySQL[many.SQL].Add(i, many.Args)
+			continue
+		}
+		statements++
+		one := b.SQL(query.Read{Limit: limit})
+		take := func(_ int, r row.Row) error { return to.Take(i, copies.Share(table, r)) }
+		read := feed.Select{Table: table, SQL: one.SQL, Args: one.Args}
+		if err := rowstream.Select(Alone(ctx, b.Query), s, read, rowstream.Sink{Take: take, RowLimit: to.RowLimit}); err != nil {
+			return statements, err
+		}
+	}
+	for _, st := range bySQL {
+		statements += st.Count()
+		if err := st.Run(ctx, batcher, &copies, to, nil); err != nil {
+			return statements, err
+		}
+	}
+	return statements, nil
+}

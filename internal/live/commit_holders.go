@@ -1,0 +1,203 @@
+package live
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/tidewire/tidewire/internal/db/row"
+)
+
+// holders indexes a table's entries by the keys of their rows. It routes changes whose old row has
+// only its key, and lets entries share the rows that they read.
+//
+// The feed runs ahead of the workers, so an entry holds a key once for its window and once for each
+// queued change that may add the row. An entry that is being read may turn out to hold any key.
+type holders struct {
+	mu      sync.Mutex // guards below; no other lock is taken under it
+	rows    map[row.Value]*heldRow
+	reading map[*Entry]struct{}
+}
+
+// heldRow is the multiset of the entries that hold one key.
+type heldRow struct {
+	few    []*Entry
+	many   map[*Entry]int32 // those beyond fewHolders
+	images []*image         // of the version seen last: one for each projection, and one with includes
+}
+
+const fewHolders = 32
+
+func (h *holders) addLocked(en *Entry, key row.Value) *heldRow {
+	r := h.rows[key]
+	if r == nil {
+		if h.rows == nil {
+			h.rows = map[row.Value]*heldRow{}
+		}
+		r = &heldRow{}
+		h.rows[key] = r
+	}
+	switch {
+	case len(r.few) < fewHolders:
+		r.few = append(r.few, en)
+	case r.many == nil:
+		r.many = map[*Entry]int32{en: 1}
+	default:
+		r.many[en]++
+	}
+	return r
+}
+
+// add makes en a holder of a row, and returns the shared image that equals img.
+func (h *holders) add(en *Entry, img *image) *image {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r := h.addLocked(en, img.key)
+	if slices.Contains(r.images, img) {
+		return img
+	}
+	r.images = slices.DeleteFunc(r.images, func(other *image) bool { return contradicts(other.row, img.row) })
+	for i, other := range r.images {
+		if other.projection != img.projection {
+			continue
+		}
+		otherIncludes := img.projection == nil && !bytes.Equal(other.json, img.json) // They depend on the actor.
+		if otherIncludes || !slices.Equal(other.row, img.row) {
+			r.images[i] = img
+		}
+		return r.images[i]
+	}
+	r.images = append(r.images, img)
+	return img
+}
+
+// contradicts reports whether two rows are certain to be different versions. A NULL proves nothing,
+// because it also stands for a column that a query does not read.
+func contradicts(a, b row.Row) bool {
+	return !slices.EqualFunc(a, b, func(x, y row.Value) bool { return x == y || x.IsNull() || y.IsNull() })
+}
+
+// image returns the shared image of a row, or else a new one. Sharing while rows arrive keeps a
+// batch of reads from having all of its copies in memory at once.
+func (h *holders) image(r row.Row, key row.Value, p *row.Projection) *image {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if held := h.rows[key]; held != nil {
+		for _, img := range held.images {
+			if !slices.Equal(img.row, r) {
+				continue
+			}
+			if r, key = img.row, img.key; img.projection == p {
+				return img
+			}
+		}
+	}
+	return imageOf(r, key, p)
+}
+
+// remove undoes one add.
+func (h *holders) remove(en *Entry, key row.Value) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r := h.rows[key]
+	switch r.many[en] {
+	case 0:
+		i := slices.Index(r.few, en)
+		r.few = slices.Delete(r.few, i, i+1)
+	case 1:
+		delete(r.many, en)
+	default:
+		r.many[en]--
+	}
+	if len(r.few)+len(r.many) == 0 {
+		delete(h.rows, key)
+	}
+}
+
+// setReading is called with true before an entry's snapshot is taken, and with false once the entry
+// holds the rows of the result, or the read has failed.
+func (h *holders) setReading(en *Entry, reading bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case !reading:
+		if delete(h.reading, en); len(h.reading) == 0 {
+			h.reading = nil // iterating over a map costs as much as at its largest
+		}
+	case h.reading == nil:
+		h.reading = map[*Entry]struct{}{en: {}}
+	default:
+		h.reading[en] = struct{}{}
+	}
+}
+
+// appendOf appends the entries that may hold a key, some of them more than once.
+func (h *holders) appendOf(out []*Entry, key row.Value) []*Entry {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if r := h.rows[key]; r != nil {
+		out = append(out, r.few...)
+		for en := range r.many {
+			out = append(out, en)
+		}
+	}
+	for en := range h.reading {
+		out = append(out, en)
+	}
+	return out
+}
+
+// has reports whether an entry holds a key, apart from those that are being read.
+func (h *holders) has(key row.Value) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.rows[key] != nil
+}
+
+// readers returns the entries that are being read.
+func (h *holders) readers() []*Entry {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Collect(maps.Keys(h.reading))
+}
+
+// releaseJobs releases the keys of jobs that were applied or dropped.
+func (en *Entry) releaseJobs(jobs ...job) {
+	release := func(h hit) {
+		if h.mayAdd() {
+			en.holders.remove(en, h.img.key)
+		}
+	}
+	for i := range jobs {
+		release(jobs[i].hit)
+		for _, h := range jobs[i].more {
+			release(h)
+		}
+	}
+}
+
+// hold registers a row that enters the window, and returns the image to keep.
+func (w *window) hold(img *image) *image {
+	if w.owner == nil {
+		return img
+	}
+	return w.owner.holders.add(w.owner, img)
+}
+
+func (w *window) release(key row.Value) {
+	if w.owner != nil {
+		w.owner.holders.remove(w.owner, key)
+	}
+}
+
+// disown releases the keys of a window that is no longer maintained. w may be nil.
+func (w *window) disown() {
+	if w == nil || w.owner == nil {
+		return
+	}
+	for _, s := range w.slots {
+		w.release(s.img.key)
+	}
+	w.owner = nil
+}

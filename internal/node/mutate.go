@@ -1,0 +1,35 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+
+	"github.com/tidewire/tidewire/internal/node/actorjson"
+	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/mutation"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// MutateOptions are the optional parts of [Node.Mutate].
+type MutateOptions struct {
+	// Key makes a repeated call return the first one's answer instead of writing again. It has up
+	// to 128 visible ASCII characters without quotes and commas. Empty means a new one.
+	Key string
+}
+
+// Mutate runs a declared mutation as a user, under its guard and its rules. input is anything that
+// encodes to a JSON object.
+//
+// The error wraps a [*mutation.Refusal] if the write was rejected, and is a [*wire.Error] if the
+// guard denies it. After any other error the write may have been applied: call Mutate again with
+// the same key.
+func (n *Node) Mutate(ctx context.Context, actor Actor, name string, input any, o MutateOptions) (mutation.Answer, error) {
+	raw, err := json.Marshal(input)
+	if err != nil {
+		return mutation.Answer{}, wire.Errorf(wire.CodeInputInvalid, "the input of %s: %v", name, err)
+	}
+	run := clients.WritesOf(n.writes).RunAs
+	return run(ctx, actorjson.New(actor.ID, actor.Claims), name, cmp.Or(o.Key, rand.Text()), raw)
+}

@@ -1,0 +1,62 @@
+package mutations
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/mutation"
+)
+
+// Names returns the names of the declared mutations, without aliases, in no particular order.
+func (ms *Mutations) Names() (names []string) {
+	ms.mu.RLock()
+	defer ms.mu.RUnlock()
+	for name, m := range ms.byName {
+		if name == m.Name {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// track begins the operation of a call. It is nil for an unknown name, which a client has chosen.
+func (ms *Mutations) track(ctx context.Context, name string, input json.RawMessage, actor access.Actor) (context.Context, *activity.Operation) {
+	ms.mu.RLock()
+	m := ms.byName[name]
+	ms.mu.RUnlock()
+	if m == nil {
+		return ctx, nil
+	}
+	subject := activity.Subject{Kind: activity.Mutation, Name: m.Name, Actors: activity.Actor(actor.ID)}
+	subject.Inputs = func() []string { return []string{string(input)} }
+	return (*activity.TrackerOf(ms.Gate)).Begin(ctx, subject, activity.Server)
+}
+
+// observed runs a mutation and reports it to the tracker and to Config.Observe.
+func (ms *Mutations) observed(ctx context.Context, actor access.Actor, c *mutation.Call) (mutation.Answer, error) {
+	start := time.Now()
+	a, err := ms.do(ctx, actor, c)
+	if err == nil && !a.Repeated {
+		(*activity.TrackerOf(ms.Gate)).Applied(appliedOf(actor, c.Name, a.Records))
+	}
+	if ms.Observe != nil {
+		ms.mu.RLock()
+		declared := ms.byName[c.Name] != nil
+		ms.mu.RUnlock()
+		ms.Observe(actor.ID, c.Name, declared, time.Since(start), err)
+	}
+	return a, err
+}
+
+// appliedOf keeps the keys of a write's rows, and none of their values.
+func appliedOf(actor access.Actor, name string, records []mutation.Record) activity.Write {
+	kept := records[:min(len(records), activity.MaxRows)]
+	w := activity.Write{Time: time.Now(), Actor: activity.Clip(actor.ID), Name: name, Omitted: len(records) - len(kept)}
+	for _, r := range kept {
+		w.Rows = append(w.Rows, activity.Row{Entity: r.Of, Key: activity.Clip(string(r.ID))})
+	}
+	return w
+}

@@ -1,0 +1,445 @@
+// Package mutations has the declared mutations of a node: who may do which, and how they are asked
+// for over HTTP. Package mutation says what a mutation promises.
+//
+// # Bounds
+//
+// At most [PerClient] mutations of one client run at once, and some more wait. So repetitions that
+// wait for one another in the database leave its connections to others. Clients share the rate of
+// writes over HTTP; a batch counts for less than its mutations alone.
+//
+// # Who is gone
+//
+// A mutation goes on when its client is gone: a page that is closed after a click has still
+// clicked. It ends after the node's command timeout.
+package mutations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/base/budget"
+	"github.com/tidewire/tidewire/internal/base/latency"
+	"github.com/tidewire/tidewire/internal/base/ratelog"
+	"github.com/tidewire/tidewire/internal/base/rejection"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/rest"
+	"github.com/tidewire/tidewire/internal/node/webhooks"
+	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/write"
+	"github.com/tidewire/tidewire/internal/write/exposure"
+	"github.com/tidewire/tidewire/internal/write/inputs"
+	"github.com/tidewire/tidewire/mutation"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// Mutation declares a write that clients may ask for.
+type Mutation struct {
+	// Name is the name by which clients ask for it.
+	Name string
+	// Aliases are names of earlier versions: a write may wait in a browser for months.
+	Aliases []string
+	// Guard decides who may do it: Access.Action is [access.Mutate], Access.Channel the name. Nil
+	// denies it to clients.
+	Guard access.Guard
+	// Run does it. Drivers make it of a function: see Mutate in package postgres and in package
+	// sqlite.
+	Run mutation.Runner
+	// Write does it without a function, in place of Run.
+	Write *write.Definition
+	// Require is a condition over the input and the actor, in the language of an entity's rules,
+	// such as "$id IN WRITABLE ticket". Unless it is true, the response is WRITE_FORBIDDEN. It is
+	// checked first in the mutation's transaction, which must be one of the node's database. A Run
+	// that is no [mutation.Mutation] has none, so it is checked before each attempt. Empty means
+	// TRUE.
+	Require string
+	// Claims lists the claims that Guard, Run and the entity's policy read. A write runs only with
+	// the values that it was made with. Nil means all but those of the token itself, such as exp.
+	Claims []string
+	// Input declares limits, defaults and aliases of inputs. They apply before Require, and a
+	// failure is INPUT_INVALID with its fields. Inputs that it does not list are not affected.
+	Input []inputs.Field
+	// Webhooks may have "committed", which stores an event in the mutation's transaction for the
+	// node's Options.Webhook. That transaction must be one of the node's database.
+	Webhooks []webhooks.Type
+}
+
+// DefaultKeep is how long answers are kept if nothing else is said.
+const DefaultKeep = 7 * 24 * time.Hour
+
+// Config is what [Mutations] need. All of it is required.
+type Config struct {
+	//lint:ignore U1000 committed.ServiceOf reaches it through a promoted method.
+	eventService
+
+	Door     *access.Door
+	Gate     *access.Gate
+	Problems *rest.Problems
+	Logger   *slog.Logger
+	// Writes has the rate of each client.
+	Writes *budget.Clients
+	// Timeout bounds the mutations of a request, and WriteTimeout its answer.
+	Timeout, WriteTimeout time.Duration
+	// Observe, if not nil, gets the outcome of each call.
+	Observe func(actor, name string, declared bool, took time.Duration, err error)
+	// Keep is how long answers are kept.
+	Keep time.Duration
+	// MutationBytes bounds the rows that the lists of one mutation return. Zero means 32 MiB.
+	MutationBytes int
+	// Draining reports whether the node sends its clients away.
+	Draining func() bool
+	// Database is what declared writes write to. Nil means that there are none. Entity returns an
+	// entity of it.
+	Database feed.Database
+	Entity   func(name string) (live.Entity, bool)
+	// Catalog returns what the conditions of entities can name. It may be nil.
+	Catalog func(context.Context) query.Catalog
+}
+
+// writable is a database that declared writes can write to.
+type writable interface {
+	Writes(ctx context.Context) (mutation.Store, error)
+}
+
+// Mutations are those of a node. Their methods may be called from any goroutine.
+type Mutations struct {
+	//lint:ignore U1000 clients.WritesOf reaches it through a promoted method.
+	runner
+
+	Config
+	// Exposure has the columns that responses may contain. The node adds its entities and queries.
+	Exposure exposure.Columns
+	// Latency times mutations. It may be nil, and is set before Run.
+	Latency  *latency.Histogram
+	running  places
+	lookups  places // apart from running, whose places may all wait for a lock
+	failures *slog.Logger
+	// permissions is nil without a database.
+	permissions *write.Permissions
+
+	done, refused, failed, repeated atomic.Uint64
+
+	mu     sync.RWMutex // guards below
+	byName map[string]*declared
+	shown  *exposure.Columns // the Exposure that belongs to byName
+	stores []mutation.Store  // each once
+	claims []string          // that any mutation reads, sorted; replaced, never changed
+}
+
+type declared struct {
+	Mutation
+	guard access.Declared
+	write *write.Write // nil for a function
+	// require is nil without a condition.
+	require *write.Requirement
+
+	input     inputs.Rules
+	inputFits atomic.Bool // see checkUsage
+}
+
+// do runs the mutation for an actor whom its guard has admitted.
+func (d *declared) do(ctx context.Context, run mutation.Runner, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
+	if d.write != nil { // Unlike a function, it has no effect outside its transaction.
+		ctx = lanes.Repeatable(ctx)
+	}
+	if d.input != nil {
+		return d.doValidated(ctx, run, c, keep)
+	}
+	return d.doRequired(ctx, run, c, keep)
+}
+
+// doRequired calls a runner under the mutation's condition, if it has one.
+func (d *declared) doRequired(ctx context.Context, run mutation.Runner, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
+	if d.require == nil {
+		return run.Do(ctx, c, keep)
+	}
+	return d.require.Do(ctx, run, c, keep)
+}
+
+// prepare compiles what the mutation declares.
+func (d *declared) prepare(ctx context.Context) error {
+	if d.require != nil {
+		if err := d.require.Prepare(ctx); err != nil {
+			return err
+		}
+	}
+	if err := d.checkUsage(ctx); err != nil {
+		return err
+	}
+	if m, ok := d.Run.(mutation.Mutation); ok && m.Prepare != nil {
+		return m.Prepare(ctx)
+	}
+	return nil
+}
+
+// New returns mutations of which none is declared.
+func New(c Config) *Mutations {
+	ms := &Mutations{Config: c, failures: ratelog.Failures(c.Logger), byName: map[string]*declared{}}
+	ms.shown = &ms.Exposure
+	clients.WritesOf(ms).RunAs = ms.runAs
+	clients.WritesOf(ms).Compared = ms.comparedWrites
+	if c.Database != nil {
+		clients.WritesOf(ms).Lookup = ms.lookUp
+	}
+	if c.Database != nil && c.Entity != nil {
+		ms.permissions = write.NewPermissions(c.Entity, c.Database, c.Catalog)
+	}
+	return ms
+}
+
+// comparedWrites describes the mutations that detect conflicts, by name and alias. A client needs
+// that to send "before" for a definition that was not generated.
+func (ms *Mutations) comparedWrites() map[string]*wire.ComparedWrite {
+	ms.mu.RLock()
+	defer ms.mu.RUnlock()
+	writes := map[string]*wire.ComparedWrite{}
+	for name, d := range ms.byName {
+		if d.Write != nil && d.Write.Conflict {
+			writes[name] = d.Write.Compared()
+		}
+	}
+	return writes
+}
+
+// newDeclared returns a mutation together with its write, condition and input rules.
+func (ms *Mutations) newDeclared(m Mutation) (*declared, error) {
+	require, err := ms.requirement(m)
+	if err != nil {
+		return nil, &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
+	}
+	input, err := inputs.Compile(m.Input)
+	if err != nil {
+		return nil, wire.Errorf(wire.CodeConfigInvalid, "mutation %q: %v", m.Name, err)
+	}
+	if require != nil {
+		*inputs.RulesOf(require) = input
+	}
+	var w *write.Write
+	if m.Write != nil {
+		if m.Run, w, err = ms.write(m, require); err != nil {
+			return nil, &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
+		}
+		exposure.ResponderOf(w).Input = input
+	}
+	return &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w, require: require, input: input}, nil
+}
+
+// Declare declares a mutation, before or during Run.
+func (ms *Mutations) Declare(m Mutation) error {
+	names := append([]string{m.Name}, m.Aliases...)
+	for _, name := range names {
+		if name == "" || len(name) > wire.MaxIDBytes {
+			return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: a name has 1 to %d bytes", name, wire.MaxIDBytes)
+		}
+	}
+	d, err := ms.newDeclared(m)
+	if err != nil {
+		return err
+	}
+	m = d.Mutation
+	if m.Run == nil {
+		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: there is nothing to run", m.Name)
+	}
+	if err := ms.checkWebhooks(m); err != nil {
+		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: webhooks %v", m.Name, err)
+	}
+	reads := ms.claimsOf(m)
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	for i, name := range names {
+		if ms.byName[name] != nil {
+			return wire.Errorf(wire.CodeConfigInvalid, "mutation %q is declared twice", name)
+		}
+		for _, before := range names[:i] {
+			if before == name {
+				return wire.Errorf(wire.CodeConfigInvalid, "mutation %q is its own alias", name)
+			}
+		}
+	}
+	ms.claims = slices.Compact(slices.Sorted(slices.Values(append(reads, ms.claims...))))
+	for _, name := range names {
+		ms.byName[name] = d
+	}
+	if len(m.Webhooks) > 0 {
+		ms.events().SetDeclared(true)
+	}
+	if own, ok := m.Run.(mutation.Mutation); ok && !slices.Contains(ms.stores, own.Store) {
+		ms.stores = append(ms.stores, own.Store)
+	}
+	return nil
+}
+
+// requirement returns nil if a mutation has no condition.
+func (ms *Mutations) requirement(m Mutation) (*write.Requirement, error) {
+	switch {
+	case m.Require == "":
+		return nil, nil
+	case ms.Database == nil:
+		return nil, fmt.Errorf("mutation %q: require needs a database", m.Name)
+	}
+	return write.NewRequirement(m.Name, m.Require, ms.Database, ms.Catalog)
+}
+
+// write returns what runs a declared write. require may be nil.
+func (ms *Mutations) write(m Mutation, require *write.Requirement) (run mutation.Mutation, w *write.Write, err error) {
+	db, ok := ms.Database.(writable)
+	if !ok {
+		return run, nil, fmt.Errorf("mutation %q: there is no database to write to", m.Name)
+	}
+	w, err = write.NewSteps(m.Name, *m.Write, ms.Entity, ms.Database)
+	if err != nil {
+		return run, nil, err
+	}
+	store, err := db.Writes(context.Background())
+	// A single write with a condition is not batched, so that a failure does not repeat its
+	// triggers. With a webhook it is, since the reads for the event would each take a round trip.
+	batches := m.Write.SQL == nil && (require == nil || m.Write.Steps != nil || m.Write.Where != "" || len(m.Webhooks) > 0)
+	if s, ok := store.(interface{ Batched() mutation.Store }); ok && batches {
+		store = s.Batched()
+	}
+	w.UseRequirement(require)
+	w.UseCatalog(ms.Catalog)
+	w.Restrict(ms.Exposure.Shown)
+	exposure.ResponderOf(w).Budget = ms.MutationBytes
+	return mutation.Mutation{Store: store, Run: w.Run, Prepare: w.Prepare, Violated: w.Violated}, w, err
+}
+
+// Stats are the totals of a node's mutations.
+type Stats struct{ Done, Refused, Failed, Repeated uint64 }
+
+// Stats returns the totals.
+func (ms *Mutations) Stats() Stats {
+	return Stats{ms.done.Load(), ms.refused.Load(), ms.failed.Load(), ms.repeated.Load()}
+}
+
+// do asks the guard and does a mutation. The error wraps a [*mutation.Refusal], or is a
+// [*wire.Error].
+func (ms *Mutations) do(ctx context.Context, actor access.Actor, c *mutation.Call) (mutation.Answer, error) {
+	ms.mu.RLock()
+	m, stores := ms.byName[c.Name], ms.stores
+	ms.mu.RUnlock()
+	err := error(wire.Errorf(wire.CodeMutationUnknown, "no mutation of this name"))
+	if m != nil {
+		c.Name, c.Aliases = m.Name, m.Aliases // an alias has the same keys
+		err = ms.Gate.Ask(ctx, &m.guard, "mutation", access.Access{Actor: actor, Channel: m.Name}, access.Mutate)
+		if access.Denied(err) {
+			err = &rejection.Advised{Err: err, Fix: "Sign in as a user whom the guard of this mutation allows, or change that guard."}
+		}
+	}
+	if err != nil {
+		// The actor may have lost the right after the write was done, or the write its name.
+		if c.Sent > 0 && (m == nil || access.Denied(err)) {
+			for _, store := range stores {
+				a, found, kept := mutation.Mutation{Store: store}.Kept(lanes.Repeatable(ctx), c)
+				if found && kept == nil {
+					a, kept = ms.respondWithStored(ctx, m, c, a)
+				}
+				if found || kept != nil {
+					return a, ms.count(c, a, kept)
+				}
+			}
+		}
+		return mutation.Answer{}, err
+	}
+	defer ms.Latency.Since(m.Name, time.Now())
+	a, err := ms.respond(ctx, m.write, c, func(ctx context.Context) (mutation.Answer, error) { return m.do(ctx, ms.runnerOf(m), c, ms.Keep) })
+	if refusal, ok := errors.AsType[*mutation.Refusal](err); ok && err != error(refusal) {
+		// The client is told no names of constraints or hidden columns.
+		ms.Logger.Debug("mutation rejected", "mutation", m.Name, "error", err)
+	}
+	return a, ms.count(c, a, err)
+}
+
+// count counts what became of a mutation, and returns what its client is told.
+func (ms *Mutations) count(c *mutation.Call, a mutation.Answer, err error) error {
+	_, refused := errors.AsType[*mutation.Refusal](err)
+	var known *wire.Error
+	switch {
+	case a.Repeated:
+		ms.repeated.Add(1)
+	case err == nil:
+		ms.done.Add(1)
+	case refused:
+		ms.refused.Add(1)
+	default:
+		ms.failed.Add(1)
+		if !errors.As(err, &known) && errors.Is(err, context.DeadlineExceeded) {
+			ms.logFailure(c, wire.CodeTimeout, err)
+			return &wire.Error{Code: wire.CodeTimeout, Message: "the database timed out: the write may or may not have been applied", Retry: wire.Spread(wire.RetryLater), Err: err}
+		}
+		if !errors.As(err, &known) && errors.Is(err, context.Canceled) { // The node stands down.
+			return &wire.Error{Code: wire.CodeDatabaseUnavailable, Message: "the write was interrupted, and may or may not have been applied", Retry: wire.Spread(wire.RetryLater), Err: err}
+		}
+		if errors.Is(err, query.ErrDefinition) || errors.Is(err, feed.ErrNoTable) {
+			ms.failures.Error("mutation no longer matches its table's schema", "error", err)
+			return wire.Errorf(wire.CodeMutationUnknown, "the mutation does not match its table's schema; a deployment may fix that")
+		}
+		if errors.Is(err, feed.ErrTableUnfit) { // An operator can repair that, so clients keep the write.
+			ms.failures.Error("a mutation's table cannot be followed", "error", err)
+			return &wire.Error{Code: wire.CodeDatabaseUnavailable, Message: "the table is not available", Retry: wire.Spread(wire.RetryLater)}
+		}
+		if known != nil && known.Err != nil {
+			ms.logFailure(c, known.Code, known.Err)
+		}
+	}
+	return err
+}
+
+// logFailure is rate-limited, because clients retry for as long as the cause lasts.
+func (ms *Mutations) logFailure(c *mutation.Call, code wire.Code, cause error) {
+	ms.failures.Error("mutation failed", "mutation", c.Name, "actor", c.Actor.ID, "code", code, "error", cause)
+}
+
+// Of the keys that are too old, forgetEvery deletes at most forgetKeys at once.
+const (
+	forgetEvery = 10 * time.Minute
+	forgetKeys  = 1000
+	// slack covers what clocks of clients and databases lose or gain in the time that keys are
+	// kept.
+	slack = time.Hour
+)
+
+// Run deletes old keys until ctx ends. It begins at once, so that a database that cannot keep keys
+// is noticed at the start. It returns an error if a declared write does not fit its table.
+func (ms *Mutations) Run(ctx context.Context) error {
+	if err := ms.check(ctx); err != nil {
+		return err
+	}
+	ms.Logger.Debug("checked the declared mutations")
+	for wait := time.Duration(0); ; wait = forgetEvery/2 + rand.N(forgetEvery) {
+		if !backoff.Sleep(ctx, wait) {
+			return nil
+		}
+		ms.mu.RLock()
+		stores := ms.stores
+		ms.mu.RUnlock()
+		for _, store := range stores {
+			ms.forget(ctx, store)
+		}
+	}
+}
+
+func (ms *Mutations) forget(ctx context.Context, store mutation.Store) {
+	for {
+		step, cancel := context.WithTimeout(ctx, ms.Timeout)
+		n, err := store.Forget(step, ms.Keep+slack, forgetKeys)
+		cancel()
+		if err != nil && ctx.Err() == nil {
+			ms.Logger.Error("deleting expired idempotency keys failed", "error", err)
+		}
+		if err != nil || n < forgetKeys {
+			return
+		}
+	}
+}

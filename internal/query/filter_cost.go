@@ -1,0 +1,110 @@
+package query
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/query/offered"
+)
+
+// offeredSort describes a name of [Definition.Sort] to clients, by its ascending order.
+type offeredSort struct {
+	*Ordering
+	NullsLast bool `json:"nullsLast,omitempty"`
+	// Following takes the place of Keys if the primary key follows the last direction of a sort.
+	// A client that does not know this finds no keys, and leaves the order to the server.
+	Following []OrderingKey `json:"following,omitempty"`
+}
+
+// orderFor returns the whole order of a sort by one column.
+func (q *Query) orderFor(by sortColumn, descending bool) []row.OrderKey {
+	_, key := by.in(descending)
+	return totalOrder(q.Table, []row.OrderKey{key})
+}
+
+// choices implements [plans.Query.Choices].
+func (s splitter) choices() offered.Choices {
+	q := s.whole
+	sorts := map[string]any{}
+	for name, by := range q.offer.sort {
+		sort := offeredSort{Ordering: q.ordering(q.orderFor(by, false)), NullsLast: by.nullsLast}
+		if q.dialect().NoIncrementalSort {
+			sort.Following = sort.Keys
+			sort.Keys = []OrderingKey{}
+		}
+		sorts[name] = sort
+	}
+	return offered.Choices{Columns: q.filterColumns(), Sorts: sorts, Rereads: s.rereadChoices}
+}
+
+func (q *Query) filterColumns() (all []offered.Column) {
+	add := func(include string, f *filterable) {
+		for _, name := range slices.Sorted(maps.Keys(f.columns)) {
+			column := f.columns[name].Column
+			described := columnOf(column.Type)
+			described.Loose = f.columns[name].folding != row.FoldsNothing
+			all = append(all, offered.Column{Column: column, Include: include, Described: described})
+		}
+	}
+	if own := q.offer.filter; own != nil {
+		add("", own)
+		for _, name := range slices.Sorted(maps.Keys(own.includes)) {
+			add(name, &own.includes[name].filterable)
+		}
+	}
+	return all
+}
+
+// rereadChoices implements [offered.Choices.Rereads].
+func (s splitter) rereadChoices() (choices []string) {
+	q := s.whole
+	if q.Class == Rerun { // No choice makes that worse.
+		return nil
+	}
+	try := func(choice string, w Window, namesInclude bool) bool {
+		def := Definition{Name: s.def.Name} // Its conditions and includes would only take time.
+		if namesInclude {
+			def = s.def
+		}
+		form, err := CompileWith(def.In(w), s.table, s.catalog)
+		rereads := err == nil && form.Class == Rerun
+		if rereads {
+			choices = append(choices, choice)
+		}
+		return rereads
+	}
+	for _, c := range q.filterColumns() {
+		name := strings.TrimPrefix(c.Include+"."+c.Column.Name, ".")
+		test := func(choice, format string) bool { return try(choice+name, q.formTesting(c, format), c.Include != "") }
+		switch {
+		case test("any test of ", equalityFormat):
+		case c.Column.Type.Kind == row.Text:
+			test("contains on ", filterOperators["contains"])
+		default:
+			test("a range of ", filterOperators["lt"])
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(q.offer.sort)) {
+		by := q.offer.sort[name]
+		try("sorting by "+name, Window{sort: by.sql}, q.isTerm(by.key))
+	}
+	return choices
+}
+
+// formTesting returns the window of a filter that has one test, in the format of its operator.
+func (q *Query) formTesting(c offered.Column, format string) Window {
+	value := "$" + filterPrefix + "v1"
+	if format == filterOperators["lt"] && (filterColumn{Column: c.Column}).holdsUntypedTimes() {
+		value = "$" + instantPrefix + "1"
+	}
+	own := q.offer.filter
+	if c.Include == "" {
+		return Window{filter: fmt.Sprintf(format, own.columns[c.Column.Name].sql, value)}
+	}
+	related := own.includes[c.Include]
+	test := fmt.Sprintf(format, related.columns[c.Column.Name].sql, value)
+	return Window{filter: related.exists([]string{test})}
+}

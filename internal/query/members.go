@@ -1,0 +1,35 @@
+package query
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/tidewire/tidewire/internal/base/rawjson"
+)
+
+// plainMembers splits a JSON object in the form that [Query.Input] writes: without spaces between
+// its members, and without escapes in their names. It returns false for any other text. Reads bind
+// thousands of such inputs, which a [json.Decoder] takes many times longer to split.
+func plainMembers(text []byte) (members values, ok bool) {
+	if len(text) < 2 || text[0] != '{' || text[len(text)-1] != '}' || !json.Valid(text) {
+		return nil, false
+	}
+	members = values{}
+	for rest := text[1 : len(text)-1]; len(rest) > 0; {
+		name, after, found := bytes.Cut(rest[1:], []byte(`":`))
+		if rest[0] != '"' || !found || !plainName(name) || members[string(name)] != nil {
+			return nil, false
+		}
+		end := rawjson.ValueEnd(after, 0)
+		if value := after[:end]; len(bytes.TrimSpace(value)) < len(value) {
+			return nil, false
+		}
+		members[string(name)] = after[:end:end]
+		rest = after[min(end+1, len(after)):]
+	}
+	return members, true
+}
+
+func plainName(name []byte) bool {
+	return !bytes.ContainsFunc(name, func(r rune) bool { return r == '"' || r == '\\' || r >= 0x80 })
+}

@@ -1,0 +1,143 @@
+package query
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/query/plans"
+)
+
+// parentPrefix begins the names of parameters that come from the parent row.
+const parentPrefix = "parent."
+
+// Nested is a compiled [Include].
+type Nested struct {
+	Name, Entity string
+	// Kind is one, many, count, sum, min or max.
+	Kind string
+	// Index is its position in [Query.AllNested].
+	Index int
+	// Query selects the related rows of one parent. Its own includes are in its Nested.
+	Query *Query
+	// Links are the columns that are equal. There are none with Through.
+	Links   []Link
+	Through bool
+	// Junctions are what clients may know of the junction table.
+	Junctions []Junction
+	// Parent are the columns of the parent that Query reads.
+	Parent []int
+	// Column is the aggregated column, and Type the type of the aggregate.
+	Column int
+	Type   row.Type
+	// Exact means that a row is related to a parent if it matches [Nested.Bind], and the [Sets] of
+	// [Nested.BindAll]. On MySQL, [Bound.Decides] must hold too.
+	Exact bool
+
+	// Ambiguous means that both tables have the column that [Include.By] names, and no foreign key
+	// says which refers to the other. The parent's column was taken.
+	Ambiguous bool
+
+	parent, all  *Query
+	junctionLink Link // the columns whose values the junction table of Through holds
+	// junctionParent and junctionRelated are the columns of that table which hold them.
+	junctionParent, junctionRelated tableColumn
+
+	inherited bool // the join takes the place of the entity's rule, which says no more
+	// junctionInherited is the same for the entity that Through names with VISIBLE.
+	junctionInherited bool
+	// unpadded has the text keys of the parent that a char(n) refers to: see [Nested.joinedValue].
+	unpadded row.Mask
+	// padded has the char(n) columns of the parent that refer to a text key.
+	padded row.Mask
+
+	//lint:ignore U1000 plans.Of reaches it through a promoted method.
+	includePlan
+}
+
+type includePlan = plans.Attachment[plans.Include[Nested]]
+
+// Link is a column of the related table and the parent's column that it equals.
+type Link struct{ Child, Parent int }
+
+// Aggregate reports whether the include is a value and not rows.
+func (n *Nested) Aggregate() bool { return n.Kind != "one" && n.Kind != "many" }
+
+// AllNested returns the includes of all levels, each before its own.
+func (q *Query) AllNested() []*Nested { return q.allNested }
+
+// InnerTables returns the tables of the query's subqueries and includes.
+func (q *Query) InnerTables() (tables []*row.Table) {
+	for _, s := range q.sources[1:] {
+		if s.derived == nil {
+			tables = append(tables, s.table)
+		}
+	}
+	for _, n := range q.Nested {
+		tables = append(append(tables, n.Query.Table), n.Query.InnerTables()...)
+	}
+	return tables
+}
+
+// Bind returns the query for the related rows of one parent.
+func (n *Nested) Bind(root *Bound, parent row.Row) (*Bound, error) {
+	b, err := n.Query.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte {
+		return row.AppendJSON(text, t, n.joinedValue(parent, col))
+	}))
+	return b.guardedIf(root.guarded), err
+}
+
+// BindAll returns a query that the related rows of all the parents match.
+func (n *Nested) BindAll(root *Bound, parents []row.Row) (*Bound, error) {
+	b, err := n.all.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte {
+		text = append(text, '[')
+		for i, parent := range parents {
+			text = row.AppendJSON(append(text, ","[:min(i, 1)]...), t, n.joinedValue(parent, col))
+		}
+		return append(text, ']')
+	}))
+	return b.guardedIf(root.guarded), err
+}
+
+// input adds the parent's columns to the root's input.
+func (n *Nested) input(root *Bound, appendValue func(text []byte, col int, t row.Type) []byte) Input {
+	text := []byte(root.Input.Text[:len(root.Input.Text)-1])
+	for _, col := range n.Parent {
+		c := n.parent.Table.Columns[col]
+		name, _ := json.Marshal(parentPrefix + c.Name) // a string always encodes
+		text = appendValue(slices.Concat(text, []byte(","[:bit(len(text) > 1)]), name, []byte(":")), col, asStored(c.Type))
+	}
+	return Input{Text: string(text) + "}"}
+}
+
+// Total turns a result of [Nested.Bind] into the query for its count or sum. Its statements select
+// one row of the returned table.
+func (n *Nested) Total(b *Bound) (*Bound, *row.Table) {
+	q, total := *b.Query, *b
+	q.total, q.order, total.Query = n, nil, &q
+	return &total, &row.Table{Name: q.Table.Name, Engine: q.Table.Engine, Columns: []row.Column{{Name: n.Kind, Type: n.Type}}}
+}
+
+// selectList writes the columns of a read.
+func (w *writer) selectList() {
+	switch q := w.q; {
+	case q.total == nil:
+		for i := range q.Table.Columns {
+			if w.text(", "[:2*min(i, 1)]); q.sparse && !q.Reads.Has(i) || q.Table.Columns[i].Unreadable {
+				w.text("NULL")
+				if q.dialect().StrictSubqueries { // The read may become a derived table.
+					w.text(" AS ", sqltext.Quote(q.Table.Columns[i].Name))
+				}
+			} else {
+				w.column(i)
+			}
+		}
+	case q.total.Kind == "count":
+		w.text("count(*)")
+	default:
+		w.text("sum(")
+		w.column(q.total.Column)
+		w.text(")")
+	}
+}

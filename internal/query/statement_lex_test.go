@@ -1,0 +1,30 @@
+package query
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/tidewire/tidewire/internal/db/row"
+)
+
+// The text that reaches the database has the tokens that were checked.
+func FuzzLexStatement(f *testing.F) {
+	for _, s := range []string{"SELECT count(*) AS n FROM t WHERE a = $a; -- x", `SELECT $x$'$x$, E'\'' /* /* */ */`, "SELECT [a;], `b` -/**/- $actor.a.b"} {
+		f.Add(s, false)
+		f.Add(s, true)
+	}
+	f.Fuzz(func(t *testing.T, s string, sqlite bool) {
+		engine, written := row.Engine(bit(sqlite)), ""
+		text, err := lexStatement(s, engine)
+		if err != nil {
+			return
+		}
+		for _, token := range text {
+			written += token.raw
+		}
+		again, err := lexStatement(written, engine)
+		if err != nil || !slices.EqualFunc(text, again, func(a, b sqlToken) bool { return a.raw == b.raw }) || text.producer("n") != again.producer("n") {
+			t.Fatalf("%q became %q: %v", s, written, err)
+		}
+	})
+}

@@ -1,0 +1,62 @@
+package server
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/server/config"
+	"github.com/tidewire/tidewire/internal/server/ruletimes"
+)
+
+// RuleTimeWarnings returns a warning for each column that cannot be compared rightly with $now.
+func RuleTimeWarnings(ctx context.Context, db feed.Database, cfg config.Config) []finding.Finding {
+	if db == nil {
+		return nil
+	}
+	return ruletimes.Check(ctx, db, clockComparisons(ctx, db, cfg))
+}
+
+// clockComparisons compiles each access rule by itself, and returns the distinct comparisons with
+// $now that the compiler meets. It ignores errors, which the rule's declaration reports.
+func clockComparisons(ctx context.Context, db feed.Database, cfg config.Config) (found []timeformat.Comparison) {
+	catalog := catalogOf(ctx, db, cfg)
+	*timeformat.ObserverOf(&catalog) = func(c timeformat.Comparison) {
+		if !slices.Contains(found, c) {
+			found = append(found, c)
+		}
+	}
+	compileRule := func(from, condition string) {
+		if from == "" || condition == "" {
+			return
+		}
+		if table, err := catalog.Table(row.ParseName(db.Engine(), from)); err == nil {
+			_, _ = query.CompileWith(query.Definition{Name: "rule", Where: condition, Every: withClock}, table, catalog)
+		}
+	}
+	for _, e := range cfg.Entities {
+		compileRule(e.From, e.Visible)
+		for _, rule := range writeRules(e) {
+			compileRule(e.From, rule[1])
+		}
+	}
+	for _, q := range cfg.Queries {
+		from := q.From
+		if q.Entity != "" {
+			from = catalog.Entities[q.Entity].From
+		}
+		compileRule(from, q.Visible)
+		compileRule(from, q.Where)
+	}
+	for _, g := range cfg.RowGuards() {
+		compileRule(catalog.Entities[g.Row.Entity].From, g.Row.Write)
+	}
+	for _, m := range cfg.Mutations {
+		_, _ = requirementOf(ctx, db, catalog, m)
+	}
+	return found
+}

@@ -1,0 +1,32 @@
+package write
+
+import (
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
+)
+
+// timeValue returns a time as the value of a column.
+func timeValue(c row.Column, format string, at time.Time) (row.Value, error) {
+	t := c.Type
+	switch {
+	case t.Zone != nil: // A text without a zone would be read in that zone.
+		format = timeformat.Of(c)
+	case format != timeformat.Auto:
+	case t.Kind == row.Timestamp, t.Kind == row.Date, t.Kind == row.Opaque: // time is opaque
+		t = row.Type{Kind: row.TimestampTZ} // PostgreSQL converts it to the database's time zone
+	case !isDynamic(t) && (t.Kind == row.Float || t.Kind == row.Numeric) && timeformat.Of(c) == timeformat.Auto:
+		format = timeformat.Millis // A number cannot take the text.
+	default:
+		format = timeformat.Of(c)
+	}
+	if isDynamic(t) && format == timeformat.OfDefault(c) {
+		t = row.Type{Engine: row.SQLite, Kind: row.Dynamic} // a default may contradict the type
+	}
+	raw, err := timeformat.JSON(format, at)
+	if err != nil {
+		return row.Value{}, err
+	}
+	return valueOf(t, raw)
+}
