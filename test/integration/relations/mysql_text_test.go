@@ -214,3 +214,22 @@ func TestMySQLTellsClientsOfCollatedTests(t *testing.T) {
 		t.Errorf("got the tests %+v and %+v, want a loose and an exact one", name, other)
 	}
 }
+
+// The second marker could take its rows from the first, if memory knew that they match.
+func TestMySQLIncludesOfANewParentHaveOtherSpellings(t *testing.T) {
+	db := openMySQL(t, `CREATE TABLE markers (id integer PRIMARY KEY, room integer, seen integer);
+		CREATE TABLE posts (id integer PRIMARY KEY, room integer, kind text);
+		INSERT INTO markers VALUES (1, 1, 0); INSERT INTO posts VALUES (1, 1, 'text'), (2, 1, 'Text')`)
+	e := start(db)
+	check(t, e.DeclareEntity(live.Entity{Name: "post", From: "posts"}))
+	unread := query.Include{
+		Count: "post", On: map[string]string{"room": "room"}, Where: "kind = 'text' AND id > parent.seen",
+	}
+	def := query.Definition{From: "markers", Include: map[string]query.Include{"unread": unread}}
+	markers := must(e.try(def, ""))
+	db.exec("INSERT INTO markers VALUES (2, 1, 1)")
+	e.settle(markers)
+	if got := fmt.Sprint(rowsOf[struct{ Unread int }](markers)); got != "[{2} {1}]" {
+		t.Errorf("got the counts %s, want 2 and 1", got)
+	}
+}
