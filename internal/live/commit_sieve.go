@@ -7,9 +7,29 @@ import (
 	"github.com/tidewire/tidewire/internal/live/route"
 )
 
-// sieve picks the changes that open results need from a transaction that is too large for the feed
-// to deliver, so that a backfill costs what it changes on screens. The lock of the dependents
-// guards it.
+// This file keeps a very large transaction from making every open result read its rows again.
+//
+// A feed holds only so many bytes of one transaction. Beyond that, it drops the changes and reports
+// that the whole table has changed. Before it does, it passes them through a sieve, which keeps the
+// few that matter. For example,
+//
+//	UPDATE tasks SET archived = true WHERE created < '2020-01-01'
+//
+// changes a million rows, of which 40 are on somebody's screen. The sieve keeps those 40 changes,
+// and the engine applies them like a small transaction.
+//
+// Terms:
+//
+//   - An entry is the result of one query for one input. Each table has an index, which leads from
+//     a changed row to the entries that may contain it.
+//   - A watch follows the rows that a subquery reads, and a cell holds the included rows of one
+//     parent. Both have indexes of the same kind.
+//   - The old rows are earlier values that the engine remembers, for a feed that logs only keys. To
+//     complete a change is to add those values to it.
+//   - A cut collects the transactions that arrive during a read, so that the read can catch up.
+
+// sieve has the changes that open results need from one large transaction. [dependents.mu] guards
+// it.
 //
 // A change is dropped if no index leads from it to an entry, a watch or a cell of an include. The
 // indexes can gain rows before the transaction is applied, in three ways:
@@ -19,9 +39,8 @@ import (
 //   - A kept change can bring its row into a result. So all later changes of that row are kept, and
 //     the includes of a new row are read, instead of being presumed empty.
 //
-// Whatever has no such index gets the transaction as the feed commits it, with one
-// [feed.Invalidate] for each table: choosers, counters, delegated results, departures, cuts, taps
-// and the recent changes for [Entry.Delta]. The index of old rows gets every change.
+// The other parts of the engine have no such index. They get the transaction as the feed commits
+// it, with one [feed.Invalidate] for each table: see [views]. The old rows get every change.
 type sieve struct {
 	tx *feed.Tx
 	// abandoned means that the sieve keeps nothing, and everything gets the feed's transaction.
@@ -49,6 +68,8 @@ func (s sink) Sift(tx *feed.Tx, changes []feed.Change, maxBytes int) bool {
 	return true
 }
 
+// sift keeps or drops each change. It abandons the sieve if a change has no rows, as a TRUNCATE
+// does, or if the kept changes exceed maxBytes.
 func (e *Engine) sift(tx *feed.Tx, changes []feed.Change, maxBytes int) (wantsMore bool) {
 	d := &e.dependents
 	d.mu.Lock()
@@ -64,7 +85,11 @@ func (e *Engine) sift(tx *feed.Tx, changes []feed.Change, maxBytes int) (wantsMo
 			return false
 		}
 		changed := changedRow(ch)
-		if s.reachesEntry(e, ch) || s.keptRows[changed] || d.router.Routes(completed[i]) || d.includes.Needs(&completed[i]) {
+		isNeeded := s.reachesEntry(e, ch) || // It concerns a result of its own table,
+			s.keptRows[changed] || // follows a kept change of its row,
+			d.router.Routes(completed[i]) || // concerns a watch,
+			d.includes.Needs(&completed[i]) // or concerns a cell.
+		if isNeeded {
 			s.kept = append(s.kept, ch)
 			s.completed = append(s.completed, completed[i])
 			s.keptRows[changed] = true
@@ -76,6 +101,7 @@ func (e *Engine) sift(tx *feed.Tx, changes []feed.Change, maxBytes int) (wantsMo
 	return true
 }
 
+// changedRow identifies the row of a change.
 func changedRow(ch feed.Change) tableRow {
 	if ch.New != nil {
 		return tableRow{ch.Table.Identity(), ch.Table.KeyOf(ch.New)}
@@ -83,8 +109,9 @@ func changedRow(ch feed.Change) tableRow {
 	return tableRow{ch.Table.Identity(), ch.Table.KeyOf(ch.Old)}
 }
 
-// sieveOfLocked returns the sieve of a transaction, or nil. The sieve of another one was cut off
-// with its connection, and has left the index of old rows ahead of the feed.
+// sieveOfLocked returns the sieve of a transaction, or nil. A sieve of another transaction means
+// that the feed lost its connection in the middle of that one. The old rows then have changes that
+// the feed has not committed, so they are discarded.
 func (d *dependents) sieveOfLocked(tx *feed.Tx) *sieve {
 	if d.sieve != nil && d.sieve.tx != tx {
 		d.sieve = nil
@@ -93,6 +120,8 @@ func (d *dependents) sieveOfLocked(tx *feed.Tx) *sieve {
 	return d.sieve
 }
 
+// openSieveLocked begins the sieve of a transaction. The reads in progress cannot catch up without
+// the dropped changes, so they will be repeated.
 func (d *dependents) openSieveLocked(tx *feed.Tx) *sieve {
 	for _, c := range d.cuts {
 		c.lost = true
@@ -120,7 +149,7 @@ func (s *sieve) reachesEntry(e *Engine, ch feed.Change) (reaches bool) {
 	if !fits || now != nil && !t.index.Decides(now) {
 		return true
 	}
-	if old != nil && !t.index.Decides(old) {
+	if old != nil && !t.index.Decides(old) { // The old row lacks indexed columns, so look up its key.
 		reaches = t.holders.has(t.def.KeyOf(old))
 		old = nil
 	}
@@ -134,7 +163,8 @@ type views struct {
 	changes []feed.Change
 	// indexed is for watches and includes. Its changes also have the old rows that memory has.
 	indexed *feed.Tx
-	// whole is for everything else. It equals indexed, unless a sieve has picked the changes.
+	// whole is for the parts without an index, such as cuts, choosers and counters. It equals
+	// indexed, unless a sieve has picked the changes.
 	whole *feed.Tx
 	sieve *sieve
 }

@@ -16,13 +16,33 @@ import (
 	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
-// dependent is the strategy of a query that reads several tables: one with subqueries or includes,
-// and one whose rows are derived by sql, group or values.
+// This file keeps a result current that depends on several tables. That is a query with subqueries
+// or includes, or one whose rows are derived by sql, group or values. Take
 //
-// Its entry is read together with the inner rows that it depends on. While these stay the same,
-// they decide in memory about changes of its own table. When they change, the entry is read again,
-// so that the whole transaction shows in one frame. If that takes longer than RevokeAfter, the rows
-// that were revoked meanwhile leave first. Its includes come from a store that all entries share.
+//	from: tasks
+//	visible: team_id IN (SELECT team_id FROM members WHERE user_id = $actor.id)
+//
+// Ann's result is read together with her two rows in members. While those stay the same, they
+// decide in memory whether a changed task belongs to it. When she joins or leaves a team, the
+// result is read again, so that the whole transaction shows in one frame. If that read takes longer
+// than Options.RevokeAfter, the tasks that she has lost are removed first.
+//
+// Terms:
+//
+//   - An entry is the result of one query for one input. Its window has its rows, and its worker
+//     applies the changes, which wait as jobs.
+//   - Inner rows are those that subqueries read. A watch selects the inner rows of one table, a
+//     tracker holds all watches of a read, and the router leads each change to its trackers.
+//   - A lease holds the included rows of an entry, in a store that all entries share.
+//   - A read is whole or partial. A fetch reads only missing includes, and a refill only the rows
+//     after the window. A read may borrow inner and included rows that memory has for other entries.
+//   - A read joins the feed when it has caught up with the transactions since its snapshot. Until
+//     then, the entry drops transactions, and a [cut] collects them.
+//   - Where an actor has too many inner rows, each row of the result carries a proof instead: the
+//     inner rows that decide this one row. A [chooser] or a [counter] then routes the changes.
+//   - A gate follows one actor's access to a result that many actors share.
+
+// dependent implements [strategy] for one entry.
 type dependent struct {
 	en *Entry
 	joined
@@ -40,6 +60,7 @@ type dependent struct {
 	oversized atomic.Uint64
 }
 
+// end releases all that the entry holds in the structures that entries share.
 func (d *dependent) end(en *Entry) {
 	all := &en.e.dependents
 	all.mu.Lock()
@@ -81,6 +102,8 @@ func (d *dependent) unrouteLocked() {
 // fileLocked does nothing, because only a read says under which values the entry belongs.
 func (d *dependent) fileLocked(*table, *Entry) {}
 
+// decide says whether memory can apply a job, or what has to be read for it. In place of a whole
+// read, it first asks the database whether the changed rows match at all, where that is possible.
 func (d *dependent) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
 	touches, needs := d.decideInMemory(w, j, touches, missing)
 	if needs == outcomeReread && len(unsearched(w.q, en.ident.text, j)) > 0 {
@@ -90,6 +113,8 @@ func (d *dependent) decide(en *Entry, w *window, j job, touches []touch, missing
 	return touches, needs
 }
 
+// decideInMemory asks for a whole read if the job lacks changes of includes, or if the inner rows
+// cannot decide a changed row.
 func (d *dependent) decideInMemory(w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
 	switch {
 	case missing.has(gapCells), !w.tree.Chooses() && !w.decides(touches):
@@ -100,8 +125,10 @@ func (d *dependent) decideInMemory(w *window, j job, touches []touch, missing ga
 	return touches, outcomeApply
 }
 
+// rereadAtLocked spaces out the reads of an entry that changes often.
 func (d *dependent) rereadAtLocked(en *Entry) int64 { return en.debouncedLocked() }
 
+// revokeLocked returns the window to show while a read is late, or nil if no row has been revoked.
 func (d *dependent) revokeLocked(en *Entry) *window {
 	if d.revoke == nil {
 		return nil
@@ -115,8 +142,8 @@ func (d *dependent) revokeLocked(en *Entry) *window {
 	return nil
 }
 
-// beginLocked drops transactions until the read has joined the feed: see [cut]. A fetch and a
-// refill keep them.
+// beginLocked prepares a read, and returns what the entry does with transactions meanwhile. It
+// holds them during a fetch, applies them during a refill, and drops them during a whole read.
 func (d *dependent) beginLocked(rd *reading) intake {
 	en := rd.en
 	rd.inner = d
@@ -145,8 +172,8 @@ func (d *dependent) beginLocked(rd *reading) intake {
 	return dropping
 }
 
-// mayBorrowLocked reports whether the next read may take includes and inner rows from memory. That
-// knows nothing of the clock, of changes that a watch misses, or of an outage.
+// mayBorrowLocked reports whether the next read may take includes and inner rows from memory. It may
+// not if the clock, an incomplete watch or an outage can have changed them unnoticed.
 func (d *dependent) mayBorrowLocked() bool {
 	q := d.en.plan.q
 	clock := plans.Of(q).Clock
@@ -156,7 +183,8 @@ func (d *dependent) mayBorrowLocked() bool {
 
 func (d *dependent) install(en *Entry, res *result) { en.renew(res) }
 
-// load leaves the readings to [Engine.closeCut], which gives the entries their results.
+// load reads the inner rows, the rows and their includes in one snapshot. The entries get their
+// results later, when [Engine.closeCut] has them join the feed.
 func (d *dependent) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) error {
 	if err := r.loadInner(ctx, s, b); err != nil {
 		return err
@@ -179,6 +207,7 @@ func (d *dependent) awaitCurrent(ctx context.Context, en *Entry) error {
 	return en.awaitReceived(ctx)
 }
 
+// awaitReceived waits for the entry's queued jobs, for at most a tenth of the timeout of a read.
 func (en *Entry) awaitReceived(ctx context.Context) error {
 	if en.ident.t.def.SQL != "" {
 		return nil
@@ -322,7 +351,8 @@ func (d *dependent) outdate(altered bool) {
 	d.revokeSoonLocked()
 }
 
-// missLocked notes the changes that a dependent entry drops in favor of a read.
+// missLocked remembers the latest version of each row whose change the entry drops for a read. If
+// that read is late, these versions tell which rows have been revoked.
 func (d *dependent) missLocked(en *Entry, jobs ...job) {
 	d.fetch.needed = nil
 	if len(jobs) == 0 || en.dead.Load() {
@@ -349,14 +379,15 @@ func (d *dependent) missLocked(en *Entry, jobs ...job) {
 	d.revokeSoonLocked()
 }
 
-// denies reports whether the inner rows exclude a row. A held row has passed them already.
+// denies reports whether the inner rows exclude a row. A row in the window has passed them already,
+// unless a column of the conditions has changed.
 func (w *window) denies(img *image) bool {
 	held := w.get(img.key)
 	return (held == nil || w.q.Filter.Differs(held.row, img.row)) && w.sets.Match(img.row) == query.False
 }
 
-// rerouteLocked files an entry under the values that its inner rows allow. A gate has no route,
-// and a list with a chooser is filed there.
+// rerouteLocked puts an entry into the table's index under the values that its inner rows allow,
+// such as the ids of Ann's teams. A gate has no rows to route, and a chooser routes its own lists.
 func (t *table) rerouteLocked(en *Entry, route *query.Bound) {
 	t.index.Remove(&en.postings)
 	en.route = route

@@ -13,6 +13,26 @@ import (
 	"github.com/tidewire/tidewire/mutation"
 )
 
+// This file lets the response to a mutation ask the guard of a query.
+//
+// A response may show only the columns that its user could also get from some query. Take
+//
+//	{name: salaries, entity: employee, where: org_id = $org, guard: claims.hr_of == input.org}
+//
+// After Ann updates an employee of organization 7, her response has the salary only if that guard
+// allows her the input {"org": 7}. Package write finds such an input from the row, and this file
+// asks the guard about it.
+//
+// Terms:
+//
+//   - To expose a query is to register what it shows, and how to ask its guard.
+//   - A spelling is one way to write an input, such as 7 or "7". The row gives one spelling, but
+//     the guard may accept only the one that Ann's page sends, so the others are tried too.
+//   - A candidate is an input that the server has made up, because no column gives its value. The
+//     guard may fail on it, which counts as a denial.
+//   - A control is a spelling whose value names nothing. A guard that allows it does not check
+//     values in that spelling, so its consent to the real value does not count.
+
 // expose notes what a query shows and to whom, for the responses of mutations.
 func (n *Node) expose(q Query) {
 	log := ratelog.New(n.writes.Logger)
@@ -39,6 +59,7 @@ func (n *Node) expose(q Query) {
 	exposure.Declare(&n.writes.Exposure, exposed)
 }
 
+// rowInputKey is the context key for the input that a guard is asked about.
 type rowInputKey struct{}
 
 // withAnySpelling makes a guard allow the input in its context if it allows any spelling of that.
@@ -69,7 +90,8 @@ func withAnySpelling(guard Guard, q *exposure.Query) Guard {
 	}
 }
 
-// askOtherSpellings returns the outcome for an input whose first spelling was not allowed.
+// askOtherSpellings returns nil if the guard allows another spelling of an input. first is its
+// error for the first spelling. A later denial replaces that, unless it may have been an outage.
 func askOtherSpellings(q *exposure.Query, input exposure.RowInput, actor mutation.Actor, first error, ask func(json.RawMessage) error) error {
 	// A guard that has denied the value must not allow it merely for failing to recognize it.
 	overlooks := func(spelling json.RawMessage) bool {
@@ -96,7 +118,7 @@ func isTypeError(err error) bool {
 	return is
 }
 
-// tryInput asks a guard about an input that it may not be written for.
+// tryInput asks a guard about an input that it may not be written for, so a panic is a denial.
 func tryInput(ctx context.Context, guard Guard, a Access, input json.RawMessage) (err error) {
 	a.Input = input
 	defer func() {
@@ -120,6 +142,7 @@ func noteGuard(q *Query) {
 	}
 }
 
+// isOneOf compares guards by the address of their code, because Go cannot compare functions.
 func isOneOf(guard Guard, known ...Guard) bool {
 	return slices.ContainsFunc(known, func(g Guard) bool { return reflect.ValueOf(g).Pointer() == reflect.ValueOf(guard).Pointer() })
 }

@@ -10,6 +10,26 @@ import (
 	"github.com/tidewire/tidewire/internal/query/offered"
 )
 
+// This file lists what clients may filter and sort a query by, and finds the choices that are
+// costly. The generator of types uses the list, and doctor reports the costs. Take
+//
+//	filter: [state, title]
+//	sort: [created, title]
+//
+// Memory can decide a test of state, so such a result follows changes without a read. It cannot
+// sort titles by the database's collation. Doctor therefore says that "sorting by title" makes the
+// result re-run, which means that it is read again after each change that may concern it.
+//
+// Nothing here predicts that. Each choice is compiled, and the class of the result is looked up.
+//
+// Terms:
+//
+//   - The offer is the columns and includes that a query lists in filter and sort.
+//   - A choice is one test of a column, or one sort.
+//   - A [Window] has the SQL of a client's filter and sort, with parameters in place of values. The
+//     query that is compiled with a window is a form.
+//   - A [splitter] has what it takes to compile the query again.
+
 // offeredSort describes a name of [Definition.Sort] to clients, by its ascending order.
 type offeredSort struct {
 	*Ordering
@@ -25,7 +45,7 @@ func (q *Query) orderFor(by sortColumn, descending bool) []row.OrderKey {
 	return totalOrder(q.Table, []row.OrderKey{key})
 }
 
-// choices implements [plans.Query.Choices].
+// choices returns the offer, as the generator of types and doctor need it.
 func (s splitter) choices() offered.Choices {
 	q := s.whole
 	sorts := map[string]any{}
@@ -40,6 +60,7 @@ func (s splitter) choices() offered.Choices {
 	return offered.Choices{Columns: q.filterColumns(), Sorts: sorts, Rereads: s.rereadChoices}
 }
 
+// filterColumns returns the offered columns of the query's table, and then those of its includes.
 func (q *Query) filterColumns() (all []offered.Column) {
 	add := func(include string, f *filterable) {
 		for _, name := range slices.Sorted(maps.Keys(f.columns)) {
@@ -58,12 +79,14 @@ func (q *Query) filterColumns() (all []offered.Column) {
 	return all
 }
 
-// rereadChoices implements [offered.Choices.Rereads].
+// rereadChoices names the choices that make a result re-run. For a column it tries an equality, and
+// then either contains or a range, and names the first that is costly.
 func (s splitter) rereadChoices() (choices []string) {
 	q := s.whole
 	if q.Class == Rerun { // No choice makes that worse.
 		return nil
 	}
+	// try compiles a form, and records its choice if it is costly.
 	try := func(choice string, w Window, namesInclude bool) bool {
 		def := Definition{Name: s.def.Name} // Its conditions and includes would only take time.
 		if namesInclude {

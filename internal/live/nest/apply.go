@@ -13,6 +13,28 @@ import (
 	"github.com/tidewire/tidewire/internal/query/tally"
 )
 
+// This file applies one changed row to the cells of one include. Take
+//
+//	include: {comments: {many: comment, by: task_id, order: id, limit: 3}}
+//
+// If comment 7 moves from task 1 to task 2, it is removed from the cell of task 1. It is then
+// inserted into the cell of task 2, unless it sorts after the rows that this cell holds. For an
+// include with count or sum, the two totals change in the same way.
+//
+// Terms:
+//
+//   - A cell holds the included rows of one parent, and its group is their current version. A
+//     member is one of those rows. A group is complete if no further row belongs to it.
+//   - The holders of a row are the cells that have it now. Its candidates are the cells that may
+//     get it, which are found by its link, such as task_id, or through a junction table.
+//   - A level has the cells of an include for one input, and a scope has the inner rows of their
+//     subqueries.
+//   - An include is folded if it shows a count or a sum. Its cell is uncounted once it has too many
+//     rows to hold, and keeps only the total. Removing a row from that needs the row's old values.
+//   - A cell becomes stale if memory cannot decide a change, and is then read alone. A level is
+//     retired if its cells cannot be kept current, and its results are then read whole.
+//   - A proof is a hidden include, with the rows by which a rule decides its parent.
+
 // change is a change of one row, in the columns that an include was compiled for.
 type change struct {
 	key      row.Value
@@ -79,22 +101,23 @@ func changeIn(t *row.Table, ch *feed.Change) (c change, fits bool) {
 	return c, true
 }
 
-// leaves reports whether the change is an update that is known to keep some columns.
+// leaves reports whether the change is an update that is known to leave some columns as they were.
 func (c change) leaves(columns row.Mask) bool {
 	return c.old != nil && c.now != nil && c.old.Complete(columns) && !columns.Differs(c.old, c.now)
 }
 
-// applyRelated takes the old row out of its groups, and puts the new row into its own.
+// applyRelated takes the old row out of its holders, and offers the new row to its candidates.
 func (s *Store) applyRelated(inc *include, c change) {
 	q := inc.Query
 	holders := inc.holdersOf(c.key)
-	if holder := firstInUse(holders); holder != nil { // it knows what the feed has left out
+	if holder := firstInUse(holders); holder != nil { // It has values that the feed may have left out.
 		c.old = holder.group.rows[holder.indexOf(c.key)].row
 		c.now = depend.Filled(q, c.now, c.old)
 		if c.leaves(q.Reads) {
 			return
 		}
 	}
+	// An unmoved row stays in the same cells, at the same position.
 	unmoved := c.leaves(q.Filter) && c.now.Complete(q.Reads) && q.SameOrder(c.old, c.now)
 	for _, holder := range holders {
 		c.keep(q)
@@ -109,6 +132,8 @@ func (s *Store) applyRelated(inc *include, c change) {
 	if unmoved && len(inc.uncounted) == 0 {
 		return
 	}
+	// A row that is born in this transaction has no earlier related rows, so its own includes start
+	// empty, without a read.
 	born := c.old == nil && len(q.Nested) > 0 && s.isFirstVersion(q.Table)
 	for _, candidate := range inc.candidates(c.now) {
 		if unmoved && !inc.uncounted[candidate] || !candidate.mayTake(c.now) {
@@ -125,8 +150,8 @@ func (s *Store) applyRelated(inc *include, c change) {
 	}
 }
 
-// mayTake reports whether a cell follows new rows, and has not ended before this one. That is
-// cheaper to find out than what its conditions say.
+// mayTake reports whether a cell is kept current, and holds rows up to the position of this one.
+// That is cheaper to find out than whether the row meets its conditions.
 func (c *cell) mayTake(r row.Row) bool {
 	g, inc := c.group, c.level.include
 	unused := c.level.retired && inc.plan.Proof == nil // A new row of a proof can revoke.
@@ -152,7 +177,7 @@ func (c *cell) indexOf(key row.Value) int {
 	return slices.IndexFunc(c.group.rows, func(m *member) bool { return m.key == key })
 }
 
-// applyHeld changes a row in its place, or else removes it.
+// applyHeld replaces an unmoved row in a holder, and removes any other.
 func (s *Store) applyHeld(c *cell, ch change, unmoved bool) {
 	inc := c.level.include
 	at := c.indexOf(ch.key)
@@ -166,6 +191,8 @@ func (s *Store) applyHeld(c *cell, ch change, unmoved bool) {
 	}
 }
 
+// noteChanges records changed rows that a rule may now hide, so that results can revoke them while
+// they wait for a read.
 func (s *Store) noteChanges(c *cell, changes ...Change) {
 	switch {
 	case s.draft != nil:
@@ -263,7 +290,7 @@ func (s *Store) add(c *cell, r row.Row, born bool) {
 	case order != nil:
 		at, _ = slices.BinarySearchFunc(rows, r, func(m *member, r row.Row) int { return order.Compare(m.row, r) })
 	case at > 0:
-		s.markStale(c) // only the database knows the order
+		s.markStale(c) // Only the database knows the order.
 		return
 	}
 	if at == len(rows) && !c.group.complete {
@@ -274,11 +301,13 @@ func (s *Store) add(c *cell, r row.Row, born bool) {
 		s.deleteMember(c, most)
 		s.setComplete(c, false)
 		if inc.Query.Definition.Limit == 0 {
-			s.markStale(c) // the read reports the limit
+			s.markStale(c) // The read will report that the include is too large.
 		}
 	}
 }
 
+// addToTotal adds a row to a count or a sum. The cell holds the row too, until it has maxCounted
+// rows and becomes uncounted.
 func (s *Store) addToTotal(c *cell, r row.Row) {
 	s.changeTotal(c, r, 1, tally.Add)
 	switch g := c.group; {
@@ -291,7 +320,7 @@ func (s *Store) addToTotal(c *cell, r row.Row) {
 	}
 }
 
-// subtract takes a row out of the totals that stand in place of their rows.
+// subtract takes an old row out of the totals of the uncounted cells to which it belonged.
 func (s *Store) subtract(inc *include, old row.Row) {
 	cells := slices.Collect(maps.Keys(inc.uncounted))
 	if inc.locates(old) {
