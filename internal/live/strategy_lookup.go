@@ -95,7 +95,7 @@ func selectByKeys(b *query.Bound, rows []row.Row) feed.Select {
 		var parts []string
 		for _, c := range t.Key {
 			v := rows[n%len(rows)][c]
-			args = append(args, query.Arg(t.Engine, v))
+			args = append(args, sqldialect.Arg(t.Engine, v))
 			param := "$" + strconv.Itoa(len(args))
 			if v.Kind() == row.TimestampTZ { // also for a column without a zone
 				param += dialect.Cast("timestamptz")

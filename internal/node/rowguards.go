@@ -50,7 +50,7 @@ func (n *Node) initRowGuards() {
 // hasPartialLedger reports whether the ledger of reused keys lacks its tables in the database.
 func (n *Node) hasPartialLedger() bool {
 	engine := n.opts.Database.Engine()
-	return sqldialect.Check(engine) == nil && sqldialect.Of(engine).NoKeyLedger
+	return sqldialect.Check(engine) == nil && sqldialect.Of(engine).PartialLedger
 }
 
 // uncheckedReuse refuses a rule whose data could go to a later row with the same key, because the

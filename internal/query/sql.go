@@ -273,7 +273,7 @@ func (w *writer) value(v row.Value, t row.Type, input bool) {
 		if d.WallTimes {
 			v = nearestStorable(w.onWallClock(v, t))
 		}
-		w.args = append(w.args, Arg(w.q.Table.Engine, v))
+		w.args = append(w.args, sqldialect.Arg(w.q.Table.Engine, v))
 		if format, isCast := d.TextParams[v.Kind()]; isCast {
 			w.text(fmt.Sprintf(format, d.Placeholder(len(w.args))))
 		} else {
@@ -281,7 +281,7 @@ func (w *writer) value(v row.Value, t row.Type, input bool) {
 		}
 		return
 	}
-	a := Arg(w.q.Table.Engine, v)
+	a := sqldialect.Arg(w.q.Table.Engine, v)
 	if t.Kind == row.Int && v.Kind() == row.Numeric {
 		t = row.Type{Kind: row.Numeric}
 	}
@@ -299,35 +299,6 @@ func (w *writer) cast(a any, name string, input bool) {
 	if name != "" {
 		w.text("::", name)
 	}
-}
-
-// Arg returns a value as the argument of a statement.
-func Arg(e row.Engine, v row.Value) any {
-	switch d := sqldialect.Of(e); {
-	case d.WallTimes && isTime(v):
-		return timeArg(v)
-	case d.NumberedEnums && v.Kind() == row.Enum:
-		return v.Int() + 1
-	case !d.TypedParams:
-		return nativeArg(v)
-	case v.IsNull():
-		return nil
-	}
-	return string(row.AppendText(nil, v))
-}
-
-func nativeArg(v row.Value) any {
-	switch v.Kind() {
-	case row.Null:
-		return nil
-	case row.Bool, row.Int:
-		return v.Int()
-	case row.Float:
-		return v.Float()
-	case row.Bytes:
-		return []byte(v.Text())
-	}
-	return v.String()
 }
 
 // castName returns the widest type of the kind, so that no value is rounded before it is compared.

@@ -11,21 +11,6 @@ import (
 // This file passes values to a database that has no infinities, and no years outside 0 to 9999. Its
 // zero date sorts first, and so stands for minus infinity.
 
-func isTime(v row.Value) bool {
-	return v.Kind() == row.Timestamp || v.Kind() == row.TimestampTZ || v.Kind() == row.Date
-}
-
-// timeArg returns a time or a date as an argument.
-func timeArg(v row.Value) any {
-	switch {
-	case v.Int() == row.NegInfinity:
-		return "0000-00-00"
-	case v.Int() == row.Infinity, v.Kind() != row.TimestampTZ, v.IsPartialDate():
-		return v.String()
-	}
-	return v.Time()
-}
-
 // onWallClock returns an instant for the comparison with a column of wall times. A write compares
 // the wall time itself, because that is what it stores for $now.
 func (w *writer) onWallClock(v row.Value, t row.Type) row.Value {
@@ -51,11 +36,11 @@ func nearestStorable(v row.Value) row.Value {
 	}
 	switch {
 	case v.IsPartialDate():
-	case isTime(v) && v.Int() < first:
+	case v.IsTime() && v.Int() < first:
 		return row.TimestampValue(row.NegInfinity)
 	case v.Kind() == row.Date && v.Int() > last:
 		return row.DateValue(last)
-	case isTime(v) && v.Int() > last:
+	case v.IsTime() && v.Int() > last:
 		return row.TimestampValue(last)
 	case v.Kind() == row.Numeric && (v.Text() == "NaN" || strings.HasSuffix(v.Text(), "Infinity")):
 		return row.FloatValue(map[bool]float64{false: 1e300, true: -1e300}[v.Text()[0] == '-'])

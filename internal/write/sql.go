@@ -224,7 +224,7 @@ func argOf(raw json.RawMessage, engine row.Engine, t row.Type) (any, error) {
 		return at.UTC().Format(time.RFC3339Nano), nil
 	case sqldialect.Of(engine).DynamicTypes && isTagged(raw, "$bytes"):
 		v, err := row.ParseJSON(row.Type{Kind: row.Bytes, Engine: engine}, raw)
-		return query.Arg(engine, v), err
+		return sqldialect.Arg(engine, v), err
 	case kind == row.JSON:
 		return string(raw), nil
 	case kind == row.Array && raw[0] == '[':
@@ -246,7 +246,7 @@ func argOf(raw json.RawMessage, engine row.Engine, t row.Type) (any, error) {
 	}
 	if kind == row.Bytes {
 		v, err := row.ParseJSON(row.Type{Kind: row.Bytes, Name: "bytea"}, raw) // base64, as lists have it
-		return query.Arg(engine, v), err
+		return sqldialect.Arg(engine, v), err
 	}
 	switch raw[0] {
 	case '"':

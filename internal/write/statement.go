@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/internal/query"
 )
 
 // orAbort keeps a write from replacing a row that its actor may not change. The clause also
@@ -106,7 +105,7 @@ func (b *builder) arg(v row.Value) { b.text(b.bind(v)) }
 
 // bind adds an argument, and returns its placeholder.
 func (b *builder) bind(v row.Value) string {
-	b.args = append(b.args, query.Arg(b.t.Engine, v))
+	b.args = append(b.args, sqldialect.Arg(b.t.Engine, v))
 	sql := b.dialect().Placeholder(len(b.args))
 	if v.Kind() == row.TimestampTZ { // also for a column without a zone
 		sql += b.dialect().Cast("timestamptz")

@@ -10,8 +10,8 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query"
 )
 
 // This file follows a table without a key, such as team_user (team_id, user_id).
@@ -48,7 +48,7 @@ func selectEqual(t *row.Table, rows []row.Row) feed.Select {
 		var tests []string
 		for i, c := range t.Columns {
 			if findsRows(c) {
-				args = append(args, query.Arg(row.MySQL, r[i]))
+				args = append(args, sqldialect.Arg(row.MySQL, r[i]))
 				tests = append(tests, sqltext.Quote(c.Name)+" <=> $"+strconv.Itoa(len(args)))
 			}
 		}

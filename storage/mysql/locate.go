@@ -11,8 +11,8 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query"
 )
 
 // maxTuples bounds the rows that [conn.locate] compares, and the values in one [selectAmong].
@@ -119,7 +119,7 @@ func selectAmong(t *row.Table, columns []int, tuples []row.Row) feed.Select {
 	for _, tuple := range repeatedToPowerOfFour(tuples) {
 		var params []string
 		for _, v := range tuple {
-			args = append(args, query.Arg(row.MySQL, v))
+			args = append(args, sqldialect.Arg(row.MySQL, v))
 			params = append(params, "$"+strconv.Itoa(len(args)))
 		}
 		listed = append(listed, "("+strings.Join(params, ", ")+")")

@@ -38,8 +38,6 @@ var engineFeatures = []string{
 // engineSwitches counts, by file, the switches over engines in shared code. A new database needs a
 // case in each. Before adding one, look for a reason that package sqldialect could give.
 var engineSwitches = map[string]int{
-	"internal/doctor/checks/collations.go":   1,
-	"internal/doctor/checks/documents.go":    2,
 	"internal/server/ruletimes/sample.go":    1,
 	"internal/cli/scaffold/policies.go":      1,
 	"internal/node/documents/key_columns.go": 1,

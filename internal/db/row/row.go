@@ -405,3 +405,8 @@ func floorDiv(a, b int64) int64 {
 	}
 	return q
 }
+
+// IsTime reports whether the value is a timestamp or a date.
+func (v Value) IsTime() bool {
+	return v.kind == Timestamp || v.kind == TimestampTZ || v.kind == Date
+}

@@ -14,8 +14,11 @@ import (
 )
 
 var sqlite = Dialect{
-	Traits:         Traits{DynamicTypes: true, FoldsNames: true, LikeFoldsCase: true, NullsFirst: true, NamedIndexes: true, OneWriter: true, Embedded: true, JoinsCommits: true},
+	Traits:         Traits{DynamicTypes: true, FoldsNames: true, LikeFoldsCase: true, NullsFirst: true, NamedIndexes: true, OneWriter: true, Embedded: true, JoinsCommits: true, OptionalCascades: true},
 	Catalog:        sqliteCatalog{},
+	Diagnosis:      sqliteDiagnosis{},
+	GeneratedKey:   "INTEGER PRIMARY KEY",
+	Binary:         "BLOB",
 	WriteForms:     WriteForms{DefaultRow: " DEFAULT VALUES"},
 	Title:          "SQLite",
 	KeyAdvice:      "declare the key INTEGER PRIMARY KEY AUTOINCREMENT",

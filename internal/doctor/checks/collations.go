@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/survey"
 )
 
@@ -16,26 +17,51 @@ const mixedUpKeys = "so your own conditions and triggers can give one user the r
 
 // referenceCollations examines the foreign keys from and to the tables of entities.
 func (x *examination) referenceCollations(ctx context.Context) {
-	switch x.db.Engine() {
-	case row.PostgreSQL:
-		x.postgresReferenceCollations(ctx)
-	case row.SQLite:
-		x.sqliteReferenceCollations(ctx)
-	case row.MySQL: // Both columns of a foreign key must have the same collation.
-	default:
-		x.failDatabase(sqldialect.Unknown(x.db.Engine()))
+	if len(x.cfg.Entities) > 0 {
+		x.referencesLooseByType(ctx)
+		x.referencesLooseByCollation(ctx)
 	}
 }
 
-func (x *examination) sqliteReferenceCollations(ctx context.Context) {
+// referencesLooseByType reports the loose references that the catalog itself can find.
+func (x *examination) referencesLooseByType(ctx context.Context) {
+	found, err := sqldialect.Of(x.db.Engine()).LooseReferences(ctx, sqldialect.Latest{DB: x.db})
+	if err != nil {
+		x.failDatabase(err)
+		return
+	}
+	hasEntity := map[row.Name]bool{}
+	for _, e := range x.cfg.Entities {
+		hasEntity[row.ParseName(x.db.Engine(), e.From)] = true
+	}
+	for _, loose := range found {
+		if hasEntity[loose.From] || hasEntity[loose.To] {
+			x.warnOfLooseReference(loose)
+		}
+	}
+}
+
+func (x *examination) warnOfLooseReference(loose sqldialect.LooseReference) {
+	subject := fmt.Sprintf("%s (%s)", loose.From, loose.Column)
+	x.warn("REFERENCE_COLLATION", subject,
+		fmt.Sprintf("%s can match several rows of %s, %s", subject, loose.To, mixedUpKeys),
+		fmt.Sprintf("give the column the type and collation of the key, which locks the table and may rewrite it: ALTER TABLE %s ALTER %s TYPE %s;",
+			sqltext.QuoteTable(loose.From), sqltext.Quote(loose.Column), loose.KeyType))
+}
+
+// referencesLooseByCollation reports those that only the descriptions of both tables show.
+func (x *examination) referencesLooseByCollation(ctx context.Context) {
 	tables, err := surveyIfCollated(ctx, x.db)
 	if err != nil {
 		x.failDatabase(err)
 		return
 	}
+	if len(tables.Tables) == 0 {
+		return
+	}
 	ofEntities := map[string]bool{}
 	for _, e := range x.cfg.Entities {
-		ofEntities[strings.ToLower(row.ParseName(row.SQLite, e.From).Table)] = true
+		ofEntities[strings.ToLower(row.ParseName(x.db.Engine(), e.From).Table)] = true
 	}
 	hasEntity := func(t *survey.Table) bool { return ofEntities[strings.ToLower(t.Table)] }
 	var names []row.Name
@@ -64,7 +90,7 @@ func surveyIfCollated(ctx context.Context, db feed.Database) (*survey.Database, 
 	if !canSurvey {
 		return &survey.Database{}, nil
 	}
-	isCollated, err := holds(ctx, db, "SELECT '' FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB '_tidewire_*' AND sql LIKE '%COLLATE%'")
+	isCollated, err := sqldialect.Of(db.Engine()).DeclaresCollations(ctx, sqldialect.Latest{DB: db})
 	if !isCollated {
 		return &survey.Database{}, err
 	}

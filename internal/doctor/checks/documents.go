@@ -70,21 +70,10 @@ func quoteAll(names []string) string {
 func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase bool) []string {
 	mapped, dialect := o.MappedColumns(), sqldialect.Of(entity.Engine)
 	table, target := sqltext.QuoteTable(name), sqltext.QuoteTable(entity.Name)
-	var id, binary string
-	needsCascade := false
-	switch entity.Engine {
-	case row.PostgreSQL:
-		id, binary = "bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", "bytea"
-	case row.SQLite:
+	if dialect.OptionalCascades { // There, a trigger and a foreign key cannot name a schema.
 		table, target = sqltext.Quote(name.Table), sqltext.Quote(entity.Name.Table)
-		id, binary = "INTEGER PRIMARY KEY", "BLOB"
-		needsCascade = true
-	case row.MySQL:
-		id, binary = "bigint AUTO_INCREMENT PRIMARY KEY", "LONGBLOB"
-	default:
-		panic(sqldialect.Unknown(entity.Engine))
 	}
-	lines := []string{"CREATE TABLE " + table + " (", "  id " + id + ","}
+	lines := []string{"CREATE TABLE " + table + " (", "  id " + dialect.GeneratedKey + ","}
 	var columns, targets []string
 	var operands [][]string
 	for _, k := range entity.Key {
@@ -106,13 +95,13 @@ func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase 
 		target += " (" + quoteAll(targets) + ")"
 	}
 	lines = append(lines,
-		"  data "+binary+" NOT NULL,",
+		"  data "+dialect.Binary+" NOT NULL,",
 		fmt.Sprintf("  FOREIGN KEY (%s) REFERENCES %s ON DELETE CASCADE);", quoteAll(columns), target),
 		indexDDL(name, entity.Engine, slices.Concat(columns, mapped)))
 	if o.Notifies() {
 		lines = append(lines, documents.QueueIndexDDL(name, entity.Engine, slices.Concat(columns, mapped)))
 	}
-	if needsCascade {
+	if dialect.OptionalCascades {
 		lines = append(lines, cascadeDDL(name, entity, operands))
 	}
 	if supabase {
@@ -140,20 +129,15 @@ func cascadeDDL(updates row.Name, entity *row.Table, operands [][]string) string
 }
 
 func (x *examination) documentCascade(ctx context.Context, db feed.Database, subject declaration, t documents.Tables) error {
-	const named = "SELECT '' FROM sqlite_schema WHERE type = 'trigger' AND name = ?1"
 	name := cascadeName(t.Updates.Name)
 	create := cascadeDDL(t.Updates.Name, t.Entity, t.ReferenceOperands())
-	found, err := holds(ctx, db, named, name)
-	if err == nil && !found {
+	state, err := sqldialect.Of(db.Engine()).CascadeTrigger(ctx, sqldialect.Latest{DB: db}, name, t.Entity.Name)
+	if err == nil && state == sqldialect.TriggerMissing {
 		x.warn("DOCUMENT_WITHOUT_CASCADE", subject.name,
 			fmt.Sprintf("%s: a program with foreign keys off leaves the document of a deleted row for the next row with its key", subject),
 			create)
 	}
-	if !found || !t.HasLooseReference() {
-		return err
-	}
-	isLoose, err := holds(ctx, db, named+" AND tbl_name = ?2 COLLATE NOCASE AND sql NOT LIKE '%COLLATE%BINARY%'", name, t.Entity.Table)
-	if isLoose {
+	if state == sqldialect.TriggerIgnoresSpelling && t.HasLooseReference() {
 		x.warn("DOCUMENT_WITHOUT_CASCADE", subject.name,
 			fmt.Sprintf("%s: the trigger %s lacks COLLATE BINARY, so it can delete the document of a row whose key differs only in spelling", subject, name),
 			fmt.Sprintf("once no earlier release is running, run this with any additions of your own: DROP TRIGGER %s; %s", sqltext.Quote(name), create))
@@ -170,23 +154,9 @@ func enableRowSecurity(name row.Name) string {
 	return "ALTER TABLE " + sqltext.QuoteTable(name) + " ENABLE ROW LEVEL SECURITY;"
 }
 
-// holds reports whether a statement returns a row. It must select one column of text.
-func holds(ctx context.Context, db feed.Database, sql string, args ...any) (bool, error) {
-	found, err := selectTexts(ctx, db, sql, args...)
-	return len(found) > 0, err
-}
-
-// selectTexts runs a statement whose result has one column of text.
-func selectTexts(ctx context.Context, db feed.Database, sql string, args ...any) ([]row.Row, error) {
-	return sqldialect.Latest{DB: db}.Select(ctx, sqldialect.TextQuery(db.Engine(), row.Name{}, sql, args...))
-}
-
 // isSupabase reports whether the database has the roles through which Supabase's API serves tables.
 func isSupabase(ctx context.Context, db feed.Database) bool {
-	if !sqldialect.Of(db.Engine()).RowSecurity {
-		return false
-	}
-	found, err := holds(ctx, db, `SELECT '' FROM pg_roles, pg_namespace WHERE rolname = 'anon' AND nspname = 'auth'`)
+	found, err := sqldialect.Of(db.Engine()).IsSupabase(ctx, sqldialect.Latest{DB: db})
 	return found && err == nil
 }
 
@@ -197,48 +167,46 @@ func (x *examination) updatesTable(ctx context.Context, db feed.Database, subjec
 		return err
 	}
 	x.reusedKeys(subject, t.Entity)
-	switch db.Engine() {
-	case row.PostgreSQL:
-	case row.SQLite:
-		return x.documentCascade(ctx, db, subject, t)
-	case row.MySQL:
-		x.documentGrantsInMySQL(ctx, subject, doc, t)
-		return nil
-	default:
-		return sqldialect.Unknown(db.Engine())
+	if err := x.documentCascade(ctx, db, subject, t); err != nil {
+		return err
 	}
+	x.documentGrantsInMySQL(ctx, subject, doc, t)
 	return x.documentGrants(ctx, db, subject, doc, t)
 }
 
 func (x *examination) documentGrants(ctx context.Context, db feed.Database, subject declaration, doc config.Document, t documents.Tables) error {
+	// grant is a privilege, with the words of the GRANT that gives it.
 	type grant struct {
-		privilege, test string
-		table           row.Name
-		args            []any
+		words string
+		sqldialect.Privilege
+	}
+	onColumn := func(command string, table row.Name, column string) grant {
+		words := command + " (" + sqltext.Quote(column) + ")"
+		return grant{words, sqldialect.Privilege{Command: command, Table: table, Column: column}}
 	}
 	grants := []grant{
-		{"INSERT", "has_column_privilege($1, 'data', 'INSERT')", t.Updates.Name, nil},
-		{"DELETE", "has_table_privilege($1, 'DELETE')", t.Updates.Name, nil},
+		{"INSERT", sqldialect.Privilege{Command: "INSERT", Table: t.Updates.Name, Column: "data"}},
+		{"DELETE", sqldialect.Privilege{Command: "DELETE", Table: t.Updates.Name}},
 	}
 	inserted := t.Mapped
 	if doc.Options().Notifies() {
 		inserted = slices.Concat(inserted, []string{"actor", "notified"})
 	}
 	for _, column := range inserted {
-		grants = append(grants, grant{"INSERT (" + sqltext.Quote(column) + ")", "has_column_privilege($1, $2, 'INSERT')", t.Updates.Name, []any{column}})
+		grants = append(grants, onColumn("INSERT", t.Updates.Name, column))
 	}
 	if doc.Touch != "" {
-		grants = append(grants, grant{"UPDATE (" + sqltext.Quote(doc.Touch) + ")", "has_column_privilege($1, $2, 'UPDATE')", t.Entity.Name, []any{doc.Touch}})
+		grants = append(grants, onColumn("UPDATE", t.Entity.Name, doc.Touch))
 	}
 	for _, g := range grants {
-		lacking, err := selectTexts(ctx, db, "SELECT current_user::text WHERE NOT "+g.test, append([]any{sqltext.QuoteTable(g.table)}, g.args...)...)
+		role, err := sqldialect.Of(db.Engine()).RoleLacking(ctx, sqldialect.Latest{DB: db}, g.Privilege)
 		if err != nil {
 			return err
 		}
-		if len(lacking) > 0 {
-			fix := fmt.Sprintf("GRANT %s ON %s TO %s", g.privilege, sqltext.QuoteTable(g.table), sqltext.Quote(lacking[0][0].Text()))
+		if role != "" {
+			fix := fmt.Sprintf("GRANT %s ON %s TO %s", g.words, sqltext.QuoteTable(g.Table), sqltext.Quote(role))
 			x.fail("DOCUMENT_GRANT_MISSING", subject.name,
-				fmt.Sprintf("%s: Tidewire's role lacks %s on %s", subject, g.privilege, g.table),
+				fmt.Sprintf("%s: Tidewire's role lacks %s on %s", subject, g.words, g.Table),
 				fix)
 		}
 	}

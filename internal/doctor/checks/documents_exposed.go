@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/server"
 )
 
@@ -40,11 +39,7 @@ func (x *examination) exposedDocuments(ctx context.Context) {
 // isGrantedToClients reports whether the client roles of Supabase may use a table that has no
 // row-level security.
 func (x *examination) isGrantedToClients(ctx context.Context, table row.Name) bool {
-	if !sqldialect.Of(x.db.Engine()).RowSecurity {
-		return false
-	}
-	granted, err := holds(ctx, x.db, `SELECT '' FROM pg_class, pg_roles WHERE pg_class.oid = to_regclass($1) AND NOT relrowsecurity
-		AND rolname IN ('anon', 'authenticated') AND has_any_column_privilege(pg_roles.oid, pg_class.oid, 'SELECT, INSERT')`, sqltext.QuoteTable(table))
+	granted, err := sqldialect.Of(x.db.Engine()).IsOpenToClients(ctx, sqldialect.Latest{DB: x.db}, table)
 	if err != nil {
 		x.failDatabase(server.MarkOutage(x.db, err))
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/keyreuse/owntable"
-	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/mutation"
 )
@@ -46,7 +45,7 @@ func (s *statement) separate(i int, separator string) {
 func (s *statement) values(values ...row.Value) {
 	for i, v := range values {
 		s.separate(i, ", ")
-		s.argument(query.Arg(s.engine, v))
+		s.argument(sqldialect.Arg(s.engine, v))
 	}
 }
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/live/rowcheck"
-	"github.com/tidewire/tidewire/internal/query"
 )
 
 // project returns the description of a result with some columns of a table, and their quoted names.
@@ -33,7 +33,7 @@ func bind(engine row.Engine, values []row.Value) (placeholders string, args []an
 	var all []string
 	for i, value := range values {
 		all = append(all, "$"+strconv.Itoa(i+1))
-		args = append(args, query.Arg(engine, value))
+		args = append(args, sqldialect.Arg(engine, value))
 	}
 	return strings.Join(all, ", "), args
 }
