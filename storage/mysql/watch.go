@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/replication"
@@ -73,6 +74,10 @@ func (s *stream) lookAtServer(ctx context.Context, db querier) error {
 
 func (s *stream) lookAtTables(ctx context.Context) error {
 	followed := s.d.tables.Load()
+	isSame, err := s.d.hasSameTables(ctx, followed)
+	if err != nil || isSame {
+		return err
+	}
 	present, err := s.d.describeAgain(ctx, followed)
 	if err != nil || maps.Equal(followed.byName, present.byName) {
 		return err
@@ -83,6 +88,27 @@ func (s *stream) lookAtTables(ctx context.Context) error {
 	}
 	s.end(errDescriptionChanged)
 	return errEnded
+}
+
+// hasSameTables reports, by one statement, that no table of a set has been created again and none
+// is missing. [decoder.checkTable] finds a table that was only altered, at its next change.
+func (d *Database) hasSameTables(ctx context.Context, set *tableSet) (bool, error) {
+	if len(set.byName) == 0 || len(set.missing) > 0 {
+		return len(set.missing) == 0, nil
+	}
+	var names []string
+	for _, name := range set.names() {
+		names = append(names, sqltext.Literal(name))
+	}
+	rows, err := texts(ctx, d.pool, `SELECT table_name, create_time FROM information_schema.tables
+		WHERE table_schema = database() AND table_name IN (`+strings.Join(names, ", ")+")")
+	same := 0
+	for _, r := range rows {
+		if t := set.byName[d.server.Load().fold(r[0])]; t != nil && t.created == r[1] {
+			same++
+		}
+	}
+	return same == len(set.byName), err
 }
 
 // lookAtLoad ends the stream once more after a change that was not logged, because a dump inserts a
