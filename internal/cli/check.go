@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/doctor/checks"
 	"github.com/tidewire/tidewire/internal/server/config"
+	"github.com/tidewire/tidewire/internal/server/configfile"
 )
 
 // checkCmd is `tidewire check`. It opens no store, and needs no database and no secrets.
@@ -29,15 +30,16 @@ func (c *checkCmd) Run(ctx context.Context, p *program) error {
 		return err
 	}
 	unset := map[string]bool{}
-	source := &serveCmd{Config: c.Config, mayBeUnset: func(name string, _ bool) bool {
+	source := p.loader(c.Config)
+	source.MayBeUnset = func(name string, _ bool) bool {
 		unset[name] = true
 		return true
-	}}
-	cfg, file, err := source.load(p)
+	}
+	cfg, file, err := source.Load()
 	if err != nil {
 		return err
 	}
-	if file == noFile {
+	if file == configfile.None {
 		return &usageError{errors.New("there is no tidewire.yaml here: name a file with -c, or run tidewire init")}
 	}
 	cfg.TLS = config.TLS{} // the key is a secret too
@@ -46,7 +48,7 @@ func (c *checkCmd) Run(ctx context.Context, p *program) error {
 		fmt.Fprint(p.stdout, f.Text())
 	}
 	if err != nil {
-		return source.locate(p, err)
+		return source.Locate(err)
 	}
 	fmt.Fprintf(p.stdout, "%s is valid.\n", file)
 	if len(unset) > 0 {

@@ -45,7 +45,7 @@ func (c *consoleCmd) key(p *program) (string, error) {
 	if key := p.getenv("TIDEWIRE_KEY"); key != "" && c.Name == "" && c.Config == "" {
 		return key, nil
 	}
-	cfg, _, err := (&serveCmd{Config: c.Config}).load(p)
+	cfg, _, err := p.loader(c.Config).Load()
 	if err != nil {
 		return "", err
 	}

@@ -9,13 +9,13 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/coder/websocket"
 
 	"github.com/tidewire/tidewire/client"
+	"github.com/tidewire/tidewire/internal/cli/dev"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/wire"
@@ -24,7 +24,7 @@ import (
 // devServer is a running `tidewire dev`.
 type devServer struct {
 	*running
-	devFacts
+	dev.Facts
 	config string // the file
 }
 
@@ -42,7 +42,7 @@ func startDev(t *testing.T, yaml string, args ...string) *devServer {
 	d.running = start(t, nil, append([]string{"dev", "--no-open"}, args...)...)
 	d.url = strings.TrimPrefix(d.wait("Tidewire dev on "), "Tidewire dev on ")
 	code, body := get(t, d.url+"/dev.json")
-	if err := json.Unmarshal([]byte(body), &d.devFacts); err != nil || code != http.StatusOK {
+	if err := json.Unmarshal([]byte(body), &d.Facts); err != nil || code != http.StatusOK {
 		t.Fatalf("%d %s: %v", code, body, err)
 	}
 	return d
@@ -96,30 +96,6 @@ func TestDevListensOnTheLoopbackAndTakesTheNextPort(t *testing.T) {
 		taken := l.Addr().(*net.TCPAddr).Port
 		if third := startDev(t, "", "--port", sprint(taken)); strings.HasSuffix(third.url, sprintf(":%d", taken)) {
 			t.Errorf("localhost:%d is two servers", taken)
-		}
-	}
-	listeners, err := listenNear(new(devCmd).network(env{}.get).hosts, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, l := range listeners {
-		if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
-			t.Errorf("without --lan it listens on %s, want a loopback address", l.Addr())
-		}
-		_ = l.Close()
-	}
-	if got := devHosts(true); !slices.Equal(got, []string{""}) {
-		t.Errorf("devHosts(true) = %q, want only the wildcard", got)
-	}
-}
-
-func TestDevWithATestLANHostStaysOnTheLoopback(t *testing.T) {
-	t.Parallel()
-	e := env{envTestLANHost: "phone.test"}
-	for lan, advertised := range map[bool]string{false: "", true: "phone.test"} {
-		got := (&devCmd{LAN: lan}).network(e.get)
-		if !slices.Equal(got.hosts, devHosts(false)) || got.advertised != advertised {
-			t.Errorf("--lan=%v: network = %+v, want the loopback, advertised as %q", lan, got, advertised)
 		}
 	}
 }

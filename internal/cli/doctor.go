@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/doctor"
 	"github.com/tidewire/tidewire/internal/doctor/checks"
 	"github.com/tidewire/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/server/resources"
 )
 
 // doctorCmd is `tidewire doctor`. It checks everything that a server needs, and says how to fix
@@ -31,12 +32,12 @@ func (c *doctorCmd) Run(ctx context.Context, p *program) error {
 	}
 	ctx, cancel := server.WithTimeLimit(ctx, c.Timeout)
 	defer cancel()
-	serve := &serveCmd{Config: c.Config}
-	cfg, file, err := serve.load(p)
+	source := p.loader(c.Config)
+	cfg, file, err := source.Load()
 	if err != nil {
 		return err
 	}
-	given, err := serve.givenKeys(p)
+	given, err := source.GivenKeys()
 	if err != nil {
 		return err
 	}
@@ -51,8 +52,8 @@ func (c *doctorCmd) Run(ctx context.Context, p *program) error {
 			Nodes:          c.Nodes,
 			Verbose:        c.Verbose,
 			Given:          given,
-			Locate:         func(err error) error { return serve.locate(p, err) },
-			RaiseFileLimit: raiseFileLimit,
+			Locate:         source.Locate,
+			RaiseFileLimit: resources.RaiseFileLimit,
 		},
 	})
 }

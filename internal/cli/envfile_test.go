@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/server/configfile"
 )
 
 func TestEnvFileNeverShortensAValueSilently(t *testing.T) {
@@ -44,8 +46,8 @@ func TestEnvFileNeverShortensAValueSilently(t *testing.T) {
 		{first: `VALUE=a$BC9def`, env: env{"VALUE": "plain"}, want: "plain"},
 	} {
 		yaml := sprintf("env_file: [%q, %q]\nauth: {tenant_claim: '${VALUE}'}", file(t, "first", c.first), file(t, "second", c.second))
-		source := &serveCmd{}
-		cfg, err := source.decode(&program{getenv: func(name string) string { return c.env[name] }}, "tidewire.yaml", []byte(yaml))
+		source := &configfile.Loader{Getenv: c.env.get}
+		cfg, err := source.Decode("tidewire.yaml", []byte(yaml))
 		switch {
 		case c.want != rejected && (err != nil || cfg.Auth.TenantClaim != c.want):
 			t.Errorf("%+v: got %q, %v", c, cfg.Auth.TenantClaim, err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/server/config"
+	"github.com/tidewire/tidewire/internal/server/configfile"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -71,10 +72,10 @@ func (c *healthCmd) Run(ctx context.Context, p *program) error {
 // local returns the address on this machine of the server with the configuration. Mistakes in the
 // files do not matter, except in that address: a server that runs has not taken them.
 func (c *healthCmd) local(p *program) (string, error) {
-	path, data, _ := (&serveCmd{Config: c.Config}).read(p)
+	path, data, _ := p.loader(c.Config).Read()
 	getenv := p.getenv
-	if files, err := readEnvFiles(p.getenv, filepath.Dir(path), config.EnvFiles(data, p.getenv)); err == nil {
-		getenv = files.get
+	if files, err := configfile.ReadEnv(p.getenv, filepath.Dir(path), config.EnvFiles(data, p.getenv)); err == nil {
+		getenv = files.Get
 	}
 	addr, secure, err := config.Listener(data, getenv)
 	if err != nil {

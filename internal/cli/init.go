@@ -7,13 +7,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/cli/dev"
 	"github.com/tidewire/tidewire/internal/cli/scaffold"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/server/config"
+	"github.com/tidewire/tidewire/internal/server/configfile"
 )
 
 // initCmd is `tidewire init`. It changes neither the database nor an existing file.
@@ -53,17 +58,17 @@ func (c *initCmd) Run(ctx context.Context, p *program) error {
 			envFiles = append(envFiles, name)
 		}
 	}
-	env, err := readEnvFiles(p.getenv, dir, envFiles)
+	env, err := configfile.ReadEnv(p.getenv, dir, envFiles)
 	if err != nil {
 		return err
 	}
 	secrets := map[string]string{}
-	if env.get(scaffold.SecretVariable) == "" {
+	if env.Get(scaffold.SecretVariable) == "" {
 		secrets[scaffold.SecretVariable] = rand.Text() + rand.Text()
 	}
-	plan, database, err := c.plan(ctx, p, env.get, secrets)
-	if env.err != nil && c.Database == "" { // With the flag, init connects to no URL from the files.
-		return env.err
+	plan, database, err := c.plan(ctx, p, env.Get, secrets)
+	if env.Err != nil && c.Database == "" { // With the flag, init connects to no URL from the files.
+		return env.Err
 	}
 	if err != nil {
 		return err
@@ -99,7 +104,7 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 		isOfLaravel = given != ""
 	}
 	if given == "" && c.Print && exists(c.Config) {
-		cfg, _, err := (&serveCmd{Config: c.Config, mayBeUnset: exceptURLs}).load(p)
+		cfg, err := p.loadWithoutSecrets(c.Config)
 		if err != nil {
 			return nil, "", err
 		}
@@ -126,7 +131,7 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 	options := scaffold.Options{Tables: c.Tables, Queries: scaffold.Queries(c.Queries), RowSecurity: security, CopyPolicies: c.CopyPolicies}
 	options.AppZone = getenv("APP_TIMEZONE")
 	_, isFile := dburl.File(string(cfg.Database))
-	plan, err := propose(ctx, cfg, options, p.stderr)
+	plan, err := scaffold.Propose(ctx, cfg, options, p.stderr)
 	switch {
 	case err != nil:
 		return nil, "", err
@@ -222,12 +227,22 @@ func (c *initCmd) reportFiles(w io.Writer, plan *scaffold.Plan, files []newFile)
 		}
 		fmt.Fprintln(w, "Wrote", f.path)
 	}
-	next := calledAs() + " dev"
-	if c.Config != defaultConfigFile {
+	next := dev.CalledAs() + " dev"
+	if c.Config != configfile.Default {
 		next += " -c " + c.Config
 	}
 	if plan.Entities != nil {
 		next += " --types src/tidewire.gen.ts"
 	}
 	fmt.Fprintf(w, "\nAll access is closed. Open what you need in %s, then run:\n\n  %s\n", c.Config, next)
+}
+
+// envLines returns the text of a file with these variables.
+func envLines(variables map[string]string) []byte {
+	var text []byte
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		quoted := strings.ReplaceAll(strconv.Quote(variables[name]), "$", `\$`)
+		text = fmt.Appendf(text, "%s=%s\n", name, quoted)
+	}
+	return text
 }

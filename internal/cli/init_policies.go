@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -9,11 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/cli/scaffold"
-	"github.com/tidewire/tidewire/internal/db/feed"
-	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
-	"github.com/tidewire/tidewire/internal/db/survey"
-	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 )
 
 // rowSecurity returns what --role, --anonymous-role and --setting say. NAME:MEMBER is a member of a
@@ -49,35 +44,6 @@ func (c *initCmd) rowSecurity() (sqlrole.Config, error) {
 		return config, &usageError{fmt.Errorf("--role, --anonymous-role or --setting: %w", err)}
 	}
 	return config, nil
-}
-
-// planPolicies returns the plans that a server would make, by the full name of the table. It is nil
-// if no table has policies.
-func planPolicies(ctx context.Context, db feed.Database, found *survey.Database, config sqlrole.Config) (*rlsplan.Set, error) {
-	request := rlsplan.Request{Database: db, Config: config, AssumePublished: true}
-	var tables []row.Name
-	for _, t := range found.Tables {
-		if t.RowSecurity && t.Def != nil && len(t.Policies) > 0 {
-			request.Entities = append(request.Entities, rlsplan.Entity{Name: t.String(), Table: t.Name})
-			tables = append(tables, t.Name)
-		}
-	}
-	secured, ok := db.(sqlrole.Database)
-	if !ok || request.Entities == nil {
-		return nil, nil
-	}
-	request.Catalog = surveyed{secured.PolicyCatalog(), found}
-	return rlsplan.Make(feed.Prefetch(ctx, db, tables), request)
-}
-
-// surveyed is a catalog whose survey was made already, for the same roles.
-type surveyed struct {
-	sqlrole.Catalog
-	found *survey.Database
-}
-
-func (s surveyed) Survey(context.Context, string, string) (*survey.Database, error) {
-	return s.found, nil
 }
 
 // reportViews lists the views that need a review, and counts all.

@@ -121,7 +121,7 @@ func TestTimeLimitIsNoOutage(t *testing.T) {
 	t.Parallel()
 	database, roleFlags := largeSchemaOf(t, 4)
 	path, _ := initProject(t, append(roleFlags, "--database", database)...)
-	cfg, _, err := (&serveCmd{Config: path}).load(&program{getenv: env{}.get})
+	cfg, _, err := (&program{getenv: env{}.get}).loader(path).Load()
 	if err != nil {
 		t.Fatal(err)
 	}

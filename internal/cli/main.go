@@ -14,6 +14,10 @@ import (
 
 	"github.com/alecthomas/kong"
 	_ "golang.org/x/crypto/x509roots/fallback" // for machines without certificates, such as an empty container
+
+	"github.com/tidewire/tidewire/internal/server/config"
+	"github.com/tidewire/tidewire/internal/server/configfile"
+	"github.com/tidewire/tidewire/internal/server/resources"
 )
 
 // Main runs the command that the arguments of the process name, and exits.
@@ -83,9 +87,22 @@ type program struct {
 	containerMemory func() (bytes int64, err error) // zero means no limit; may be nil
 }
 
+// loader returns what reads the configuration of a command. path is the value of its flag.
+func (p *program) loader(path string) *configfile.Loader {
+	return &configfile.Loader{Path: path, Getenv: p.getenv, Warnings: p.stderr}
+}
+
+// loadWithoutSecrets reads the configuration for a command that uses only its database.
+func (p *program) loadWithoutSecrets(path string) (config.Config, error) {
+	source := p.loader(path)
+	source.MayBeUnset = configfile.ExceptURLs
+	cfg, _, err := source.Load()
+	return cfg, err
+}
+
 // run runs the command in args. It is the whole program except for signals and the exit code.
 func run(ctx context.Context, args []string, getenv func(string) string, stdout, stderr io.Writer) error {
-	p := &program{getenv: getenv, environ: os.Environ, stdin: os.Stdin, stdout: stdout, stderr: stderr, containerMemory: cgroupMemory}
+	p := &program{getenv: getenv, environ: os.Environ, stdin: os.Stdin, stdout: stdout, stderr: stderr, containerMemory: resources.CgroupMemory}
 	return p.run(ctx, args)
 }
 

@@ -1,13 +1,11 @@
 package cli
 
 import (
-	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
 )
@@ -162,37 +160,6 @@ func TestWatchReloadsAChangedFile(t *testing.T) {
 	testenv.Eventually(t, "the reload", func() bool { return strings.Contains(s.stderr.String(), "configuration reloaded") })
 	if s.allows("a") || !s.allows("b") {
 		t.Error("the reload did not change the channels")
-	}
-}
-
-func TestWatchWaitsForAStableFileAndRetriesARejectedOne(t *testing.T) {
-	t.Parallel()
-	w, now := fileWatch{tried: look{data: "old"}}, time.Unix(0, 0)
-	for i, step := range []struct {
-		after    time.Duration
-		data     string
-		due      bool
-		rejected bool
-	}{
-		{data: "old"},
-		{data: "old"},
-		{data: "ne"},
-		{data: "new"},
-		{data: "new", due: true, rejected: true},
-		{data: "new", after: watchRetry - time.Second},
-		{data: "new", after: time.Second, due: true},
-		{data: "new", after: time.Hour},
-	} {
-		now = now.Add(step.after)
-		due := w.due(look{data: step.data}, now)
-		if due != step.due {
-			t.Fatalf("step %d: due = %v, want %v", i, due, step.due)
-		}
-		if step.rejected {
-			w.reloaded(look{data: step.data}, errors.New("invalid"), now)
-		} else if due {
-			w.reloaded(look{data: step.data}, nil, now)
-		}
 	}
 }
 

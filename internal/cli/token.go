@@ -24,7 +24,7 @@ func (c *tokenCmd) Run(p *program) error {
 	claims := map[string]any{}
 	secret := cmp.Or(c.Secret, p.getenv(config.EnvName("auth.jwt.secret")))
 	if secret == "" {
-		cfg, _, err := (&serveCmd{Config: c.Config}).load(p)
+		cfg, _, err := p.loader(c.Config).Load()
 		if err != nil {
 			return err
 		}

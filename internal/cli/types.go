@@ -30,7 +30,7 @@ func (c *typesCmd) Run(ctx context.Context, p *program) error {
 	if c.Timeout < 0 {
 		return &usageError{errors.New("--timeout must be positive, as in 2m")}
 	}
-	cfg, _, err := (&serveCmd{Config: c.Config, mayBeUnset: exceptURLs}).load(p)
+	cfg, err := p.loadWithoutSecrets(c.Config)
 	if err != nil {
 		return err
 	}

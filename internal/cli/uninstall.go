@@ -27,7 +27,7 @@ type uninstallCmd struct {
 func (c *uninstallCmd) Run(ctx context.Context, p *program) (err error) {
 	cfg := config.Defaults()
 	if c.File == "" || c.Config != "" {
-		if cfg, _, err = (&serveCmd{Config: c.Config}).load(p); err != nil {
+		if cfg, _, err = p.loader(c.Config).Load(); err != nil {
 			return err
 		}
 	}

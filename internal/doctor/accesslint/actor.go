@@ -49,7 +49,7 @@ func (s actorSearch) inNode(root any) (found bool) {
 		case syntax.Operand:
 			found = n.Kind == syntax.IsParam && isActor("$"+n.Text)
 		case syntax.FromItem:
-			e := entityNamed(s.cfg, n.Name.Text)
+			e := s.cfg.EntityNamed(n.Name.Text)
 			found = n.Visible && s.inEntity(e) || n.Writable && s.inConditions(cmp.Or(e.Update, e.Write), e.UpdateCheck)
 		}
 		return true

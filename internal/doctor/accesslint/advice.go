@@ -21,14 +21,6 @@ func Advise(cfg config.Config) (all []finding.Finding) {
 	return append(all, ReturnedBySecondEntities(cfg)...)
 }
 
-// entityNamed returns the zero value if there is no such entity.
-func entityNamed(cfg config.Config, name string) config.Entity {
-	if i := slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return strings.EqualFold(e.Name, name) }); i >= 0 {
-		return cfg.Entities[i]
-	}
-	return config.Entity{}
-}
-
 // entitiesOver returns the entities of a table, which is named in lower case without its schema.
 func entitiesOver(cfg config.Config, table string) []config.Entity {
 	return slices.DeleteFunc(slices.Clone(cfg.Entities), func(e config.Entity) bool { return tableOf(e) != table })

@@ -22,7 +22,7 @@ func AlwaysReturned(cfg config.Config, m config.Mutation, entity, column string,
 			return false
 		}
 		where, _ := syntax.ParseCondition(v.where)
-		return v.where == "" || inputFilter{entityNamed(cfg, entity), *v.query, t}.selectsAnyRow(where)
+		return v.where == "" || inputFilter{cfg.EntityNamed(entity), *v.query, t}.selectsAnyRow(where)
 	})
 }
 

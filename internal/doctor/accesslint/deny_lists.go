@@ -24,7 +24,7 @@ func FilteredDenyLists(cfg config.Config) (found []finding.Finding) {
 			if entity := implicitFilter(cfg, set, r.name); deniesAccess && entity != "" {
 				found = append(found, declaration{"set", set.Name}.warn(CodeDenyList,
 					fmt.Sprintf("its rows of %s deny access, but it does not say whether those that entity %q hides from the user count", r.name, entity),
-					denyListFix(entityNamed(cfg, entity))))
+					denyListFix(cfg.EntityNamed(entity))))
 			}
 		}
 	}

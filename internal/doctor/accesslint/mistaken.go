@@ -57,7 +57,7 @@ func storedExpressions(m config.Mutation) (found []finding.Finding) {
 func isBound(token string) bool { return isInput(token) || strings.HasPrefix(token, "$step.") }
 
 func alwaysForbidden(cfg config.Config, m config.Mutation) (found []finding.Finding) {
-	e := entityNamed(cfg, m.Entity)
+	e := cfg.EntityNamed(m.Entity)
 	values, visible, rule, own := m.Update, e.Visible, cmp.Or(e.UpdateCheck, e.Update, e.Write), "update_check"
 	if len(m.Insert) > 0 {
 		values, rule, own = m.Insert, cmp.Or(e.Insert, e.Write), "insert"

@@ -101,7 +101,7 @@ func (p *prober) report(problem, fix string, leak bool) {
 }
 
 func (p *prober) query(q config.Query) {
-	own := entityNamed(p.cfg, q.Entity)
+	own := p.cfg.EntityNamed(q.Entity)
 	p.condition(p.inline(conditionOf(q.Where)), [][]source{{sourceOf(own)}}, false)
 	p.condition(p.inline(conditionOf(q.Visible)), [][]source{{sourceOf(own)}}, false)
 	p.includes(q.Include)
@@ -126,7 +126,7 @@ func (p *prober) query(q config.Query) {
 
 func (p *prober) includes(all map[string]config.Include) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		related := entityNamed(p.cfg, all[name].Entity())
+		related := p.cfg.EntityNamed(all[name].Entity())
 		p.condition(p.inline(conditionOf(all[name].Where)), [][]source{{sourceOf(related)}}, false)
 		p.includes(all[name].Include)
 	}
@@ -285,7 +285,7 @@ func (p *prober) fromItem(item condition) (s source) {
 	i := 0
 	if item.at(0) == "visible" {
 		i = 1
-		s = sourceOf(entityNamed(p.cfg, unquote(item.at(i))))
+		s = sourceOf(p.cfg.EntityNamed(unquote(item.at(i))))
 	} else {
 		if item.at(1) == "." {
 			i = 2
@@ -305,7 +305,7 @@ func (p *prober) fromItem(item condition) (s source) {
 // probingWrite finds write rules that compare a column that the client sets with a hidden one: the
 // response then tells which way the comparison went.
 func probingWrite(cfg config.Config, m config.Mutation) []finding.Finding {
-	e := entityNamed(cfg, m.Entity)
+	e := cfg.EntityNamed(m.Entity)
 	e.Policy, e.Columns = "", nil
 	w := newWrite(m, e)
 	if w.operation != "update" { // an insert has no stored values to probe

@@ -35,7 +35,7 @@ func Unfiltered(cfg config.Config) (found []finding.Finding) {
 // wholeTableIn returns a table that a condition reads in a subquery without WHERE, if that
 // condition has to keep users apart and ignores the actor. Otherwise it returns "".
 func (s actorSearch) wholeTableIn(c config.Condition) string {
-	e := entityNamed(s.cfg, c.Name)
+	e := s.cfg.EntityNamed(c.Name)
 	// Any other write rule only narrows visible.
 	standsAlone := c.Kind == "entity" && (c.Key == "visible" || c.Key == "insert" || !s.inEntity(e))
 	if standsAlone && (e.RowSecurity || isSelectiveCEL(e.Policy) || c.Key == "visible" && s.skippedBy(e).Name != "") {

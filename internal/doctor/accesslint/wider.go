@@ -93,7 +93,7 @@ func (v view) restriction(e config.Entity, m config.Mutation) string {
 // a query looks like protection, but does not limit which rows are written.
 func Wider(cfg config.Config) (found []finding.Finding) {
 	for _, m := range plainWrites(cfg) {
-		e := entityNamed(cfg, m.Entity)
+		e := cfg.EntityNamed(m.Entity)
 		if e.Name == "" {
 			continue
 		}

@@ -138,7 +138,7 @@ func (w *keyWalk) subquery(s *syntax.Selection, of syntax.Test, in keyScope) {
 	for _, item := range s.From {
 		name := strings.TrimPrefix(item.Schema.Text+"."+item.Name.Text, ".")
 		if item.Visible {
-			name = entityNamed(w.cfg, name).From
+			name = w.cfg.EntityNamed(name).From
 		}
 		t := w.schema.Table(name)
 		if t == nil {
@@ -151,7 +151,7 @@ func (w *keyWalk) subquery(s *syntax.Selection, of syntax.Test, in keyScope) {
 	w.walk(s.Where, in)
 	switch {
 	case s.ByKey:
-		w.compare(left, entityNamed(w.cfg, s.From[0].Name.Text))
+		w.compare(left, w.cfg.EntityNamed(s.From[0].Name.Text))
 	case of.Op == "in" && s.Result != nil:
 		w.compareSelected(left, in.resolve(*s.Result))
 	case of.Op == "exists" && !in.negated: // A ban without a join lets nobody in.

@@ -1,4 +1,4 @@
-package cli
+package dev
 
 import (
 	"bytes"
@@ -21,8 +21,8 @@ import (
 	"github.com/tidewire/tidewire/internal/server/console"
 )
 
-// devFacts are what the start page gets when it opens.
-type devFacts struct {
+// Facts are what the start page gets when it opens.
+type Facts struct {
 	Address  string            `json:"address"`
 	Key      string            `json:"key"`
 	Token    string            `json:"token"` // of the page
@@ -44,8 +44,8 @@ type devPhone struct {
 	code *qr.Code
 }
 
-func newDevFacts(d *server.Development, port int, advertised string) devFacts {
-	f := devFacts{Address: fmt.Sprintf("http://localhost:%d", port), Key: d.Key, Token: d.Page, Program: calledAs()}
+func newDevFacts(d *server.Development, port int, advertised string) Facts {
+	f := Facts{Address: fmt.Sprintf("http://localhost:%d", port), Key: d.Key, Token: d.Page, Program: CalledAs()}
 	f.Snippets = console.Snippets(f.Address, d.Key)
 	f.Command = f.Program + ` pub hello '{"text":"hi"}'`
 	if port != 8080 { // where commands look by themselves
@@ -110,8 +110,8 @@ func (p *devPhone) String() string {
 	return b.String() + "\nOn other devices: " + p.Address + "\n"
 }
 
-// calledAs returns how a person calls this program in another terminal.
-func calledAs() string {
+// CalledAs returns how a person calls this program in another terminal.
+func CalledAs() string {
 	self, err := os.Executable()
 	if err != nil {
 		return "tidewire"

@@ -1,4 +1,4 @@
-package cli
+package resources
 
 import (
 	"context"
@@ -24,9 +24,9 @@ func gcPercentFor(live uint64) int {
 	return int(max(largeHeapPercent, min(percent, smallHeapPercent)))
 }
 
-// paceCollector adapts Go's collector to the size of the heap until ctx ends. Compiling and
+// PaceCollector adapts Go's collector to the size of the heap until ctx ends. Compiling and
 // checking a configuration makes much garbage, so the heap gets half the room until that is done.
-func paceCollector(ctx context.Context, hasStarted func() bool) {
+func PaceCollector(ctx context.Context, hasStarted func() bool) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	current := 0
 	for {

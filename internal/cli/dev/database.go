@@ -1,4 +1,4 @@
-package cli
+package dev
 
 import (
 	"context"
@@ -70,7 +70,7 @@ func (d *dev) database(ctx context.Context, cfg config.Config) (*devDatabase, er
 		return db, nil
 	}
 	path, isFile := dburl.File(string(cfg.Database))
-	if !isFile && d.now.Load() == nil && d.source.database == "" {
+	if !isFile && d.now.Load() == nil && d.opts.Source.Database == "" {
 		_, closeDB, err := server.AwaitDatabase(ctx, cfg, d.Log)
 		if err != nil {
 			return nil, err
@@ -110,7 +110,7 @@ func (d *dev) open(ctx context.Context, cfg config.Config, how *devFeed) (feed.D
 	case dburl.IsMySQL(string(cfg.Database)):
 		how.note("Follows the binary log, which adds nothing to the database.")
 	case !sqldialect.Of(db.catalog.Engine()).Embedded:
-		err = db.choosePublication(ctx, &cfg, d.source.database != "", how)
+		err = db.choosePublication(ctx, &cfg, d.opts.Source.Database != "", how)
 	case db.remove != nil:
 		how.note("Adds _tidewire_* tables and triggers to the file and removes them on exit. Uses WAL mode.")
 	default:
@@ -179,7 +179,7 @@ func (d *dev) cleanUp() {
 			if err := db.remove(ctx); err != nil {
 				d.Log.Error("cleaning up the database failed; the next tidewire dev tries again", "error", err)
 			} else {
-				fmt.Fprintln(d.p.stdout, "Removed change capture from the database.")
+				fmt.Fprintln(d.opts.Stdout, "Removed change capture from the database.")
 			}
 		}
 		db.closeCatalog()
@@ -194,7 +194,7 @@ type schemaWatch struct {
 
 // schemaVersion returns "" if nothing depends on the schema, or if it cannot be read now.
 func (d *dev) schemaVersion(ctx context.Context, cfg config.Config) (version string) {
-	if db := d.databases[cfg.Database]; db != nil && (d.source.database != "" || d.types != "") {
+	if db := d.databases[cfg.Database]; db != nil && (d.opts.Source.Database != "" || d.opts.Types != "") {
 		if version, err := db.catalog.(survey.Surveyor).SchemaVersion(ctx); err == nil {
 			return "v" + version
 		}

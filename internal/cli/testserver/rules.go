@@ -1,10 +1,8 @@
-package cli
+package testserver
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -26,7 +24,7 @@ type testMutation struct {
 func describeMutations(ctx context.Context, cfg config.Config, declared []server.DeclaredMutation, engine row.Engine) map[string]testMutation {
 	all := map[string]testMutation{}
 	for _, m := range declared {
-		described := testMutation{Rules: append([]string{"guard: " + m.Guard}, mutationRules(cfg, m.Mutation)...)}
+		described := testMutation{Rules: append([]string{"guard: " + m.Guard}, cfg.RulesOf(m.Mutation)...)}
 		if w := m.Trial(); w != nil && m.Entity != "" && m.Insert == nil && m.Upsert == nil && w.Prepare(ctx) == nil {
 			d := w.Describe()
 			var tests []string
@@ -34,53 +32,10 @@ func describeMutations(ctx context.Context, cfg config.Config, declared []server
 				tests = append(tests, fmt.Sprintf("%s = $%d", sqltext.Quote(column), i+1))
 				described.Keys = append(described.Keys, d.Params[i].Name)
 			}
-			table := row.ParseName(engine, entityNamed(cfg, m.Entity).From)
+			table := row.ParseName(engine, cfg.EntityNamed(m.Entity).From)
 			described.Lookup = fmt.Sprintf("SELECT 1 FROM %s.%s WHERE %s", sqltext.Quote(table.Schema), sqltext.Quote(table.Table), strings.Join(tests, " AND "))
 		}
 		all[m.Name] = described
 	}
 	return all
-}
-
-func entityNamed(cfg config.Config, name string) config.Entity {
-	if i := slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == name }); i >= 0 {
-		return cfg.Entities[i]
-	}
-	return config.Entity{}
-}
-
-// mutationRules lists the conditions of a mutation beside its guard, as the configuration has them.
-func mutationRules(cfg config.Config, m config.Mutation) (lines []string) {
-	add := func(key, condition string) {
-		line := key + ": " + strings.TrimSpace(condition)
-		if condition != "" && !slices.Contains(lines, line) {
-			lines = append(lines, line)
-		}
-	}
-	add("require", m.Require)
-	for _, w := range m.PlainWrites() {
-		e := entityNamed(cfg, w.Entity)
-		key, own := "update", e.Update
-		switch {
-		case w.Insert != nil:
-			key, own = "insert", e.Insert
-		case w.Delete:
-			key, own = "delete", e.Delete
-		}
-		if key != "insert" || own == "" {
-			add(e.Name+".visible", e.Visible)
-		}
-		if key == "update" {
-			add(e.Name+".update_check", e.UpdateCheck)
-		}
-		if own == "" {
-			key = "write"
-		}
-		add(e.Name+"."+key, cmp.Or(own, e.Write))
-		add(e.Name+".policy", e.Policy)
-		if e.RowSecurity {
-			add(e.Name+".row_security", "the policies of "+e.From)
-		}
-	}
-	return lines
 }

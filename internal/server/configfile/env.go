@@ -1,4 +1,4 @@
-package cli
+package configfile
 
 import (
 	"errors"
@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
@@ -17,14 +15,14 @@ import (
 	"github.com/tidewire/tidewire/internal/server/config"
 )
 
-// envFiles is an environment with the variables of files added. The environment takes precedence,
+// Env is an environment with the variables of files added. The environment takes precedence,
 // and a later file overrides an earlier one. It is not safe for concurrent use.
-type envFiles struct {
+type Env struct {
 	getenv func(string) string
 	values map[string]envValue
-	// err is about the first incomplete value that get has returned. Those that nobody reads are no
+	// Err is about the first incomplete value that Get has returned. Those that nobody reads are no
 	// error, because the files are often shared with other programs.
-	err error
+	Err error
 }
 
 // envValue is a variable of a file.
@@ -35,9 +33,9 @@ type envValue struct {
 // unsetMarker stands in a value for a name that is not set. No variable can contain it.
 const unsetMarker = "\x00"
 
-// readEnvFiles reads the files that exist.
-func readEnvFiles(getenv func(string) string, dir string, names []string) (*envFiles, error) {
-	e := &envFiles{getenv: getenv, values: map[string]envValue{}}
+// ReadEnv reads the files that exist.
+func ReadEnv(getenv func(string) string, dir string, names []string) (*Env, error) {
+	e := &Env{getenv: getenv, values: map[string]envValue{}}
 	for _, name := range names {
 		if !filepath.IsAbs(name) {
 			name = filepath.Join(dir, name)
@@ -65,7 +63,7 @@ var envComment = regexp.MustCompile(`(?m)^([^#=:\n]*[=:][ \t]*(?:"(?:\\.|[^"\\])
 // parse returns the variables of one file. The parser replaces an unset $NAME with nothing. So a
 // first pass finds the names that the file refers to, and the second begins with lines that set
 // them to [unsetMarker].
-func (e *envFiles) parse(file, text string) (map[string]envValue, error) {
+func (e *Env) parse(file, text string) (map[string]envValue, error) {
 	text = envComment.ReplaceAllString(text, "$1") + "\n"
 	var markers strings.Builder
 	defined, err := dotenv.UnmarshalWithLookup(text, func(name string) (string, bool) {
@@ -92,7 +90,7 @@ func (e *envFiles) parse(file, text string) (map[string]envValue, error) {
 	return found, err
 }
 
-func (e *envFiles) lookup(name string) (value envValue, set bool) {
+func (e *Env) lookup(name string) (value envValue, set bool) {
 	if text := e.getenv(name); text != "" {
 		return envValue{text: text}, true
 	}
@@ -100,38 +98,11 @@ func (e *envFiles) lookup(name string) (value envValue, set bool) {
 	return value, set
 }
 
-// get returns a variable, and sets e.err if it is incomplete.
-func (e *envFiles) get(name string) string {
+// Get returns a variable, and sets e.Err if it is incomplete.
+func (e *Env) Get(name string) string {
 	value, _ := e.lookup(name)
-	if strings.Contains(value.text, unsetMarker) && e.err == nil { // The unset name may be part of a secret, so it is not shown.
-		e.err = config.Errorf("env_file: in %s, the value of %s has a $NAME that is not set; set it, or put the value in single quotes to keep the $", value.file, name)
+	if strings.Contains(value.text, unsetMarker) && e.Err == nil { // The unset name may be part of a secret, so it is not shown.
+		e.Err = config.Errorf("env_file: in %s, the value of %s has a $NAME that is not set; set it, or put the value in single quotes to keep the $", value.file, name)
 	}
 	return strings.ReplaceAll(value.text, unsetMarker, "")
 }
-
-// envLines returns the text of a file with these variables.
-func envLines(variables map[string]string) []byte {
-	var text []byte
-	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		quoted := strings.ReplaceAll(strconv.Quote(variables[name]), "$", `\$`)
-		text = fmt.Appendf(text, "%s=%s\n", name, quoted)
-	}
-	return text
-}
-
-// withPlaceholders returns the variables that a configuration file sees.
-func (c *serveCmd) withPlaceholders(getenv func(string) string, data []byte) func(string) string {
-	if c.mayBeUnset == nil {
-		return getenv
-	}
-	placeholders := config.Placeholders(data)
-	return func(name string) string {
-		if value := placeholders[name]; value != "" && getenv(name) == "" && c.mayBeUnset(name, value == config.PlaceholderURL) {
-			return value
-		}
-		return getenv(name)
-	}
-}
-
-// exceptURLs is the mayBeUnset of commands that use the database but no other secret.
-func exceptURLs(_ string, isURL bool) bool { return !isURL }

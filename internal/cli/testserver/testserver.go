@@ -1,4 +1,10 @@
-package cli
+// Package testserver is behind startTestServer of the npm package. It serves an application's
+// configuration on a disposable database, with the rules of `tidewire serve`.
+//
+// It reads a request from each line of its input, and writes one line for each, with a "result" or
+// an "error". When the input ends, as it does when the test process dies, it stops and removes the
+// database.
+package testserver
 
 import (
 	"context"
@@ -22,18 +28,9 @@ import (
 	"github.com/tidewire/tidewire/internal/doctor/checks"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/config"
+	"github.com/tidewire/tidewire/internal/server/configfile"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
-
-// testServerCmd is the hidden command behind startTestServer of the npm package. It serves an
-// application's configuration on a disposable database, with the rules of `tidewire serve`.
-//
-// It reads a [testRequest] from each line of its input, and writes one line for each, with a
-// "result" or an "error". When the input ends, as it does when the test process dies, it stops and
-// removes the database.
-type testServerCmd struct {
-	Config string `short:"c" help:"Configuration file (default: tidewire.yaml)." placeholder:"FILE"`
-}
 
 // testRequest is one of these, by its Op:
 //
@@ -55,10 +52,10 @@ type testRequest struct {
 // removeTimeout bounds the removal of a test database.
 const removeTimeout = time.Minute
 
-// testServer is a running [testServerCmd].
+// testServer is the state of [Run].
 type testServer struct {
-	p      *program
-	source *serveCmd
+	log    io.Writer
+	source *configfile.Loader
 	cfg    config.Config
 	db     testdb.Database // nil before create
 	url    string          // empty before start
@@ -68,10 +65,11 @@ type testServer struct {
 }
 
 // Run answers requests until the input or ctx ends.
-func (c *testServerCmd) Run(ctx context.Context, p *program) (err error) {
+func Run(ctx context.Context, source *configfile.Loader, in io.Reader, out, log io.Writer) (err error) {
 	// The test process may end first. Then writing fails, and the database is still removed.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	t := &testServer{p: p, source: &serveCmd{Config: c.Config, mayBeUnset: func(string, bool) bool { return true }}}
+	source.MayBeUnset = func(string, bool) bool { return true }
+	t := &testServer{log: log, source: source}
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
@@ -80,9 +78,9 @@ func (c *testServerCmd) Run(ctx context.Context, p *program) (err error) {
 	requests := make(chan testRequest)
 	go func() { // Nothing waits for it, because a read of the input cannot be interrupted.
 		defer cancel()
-		readTestRequests(ctx, p.stdin, requests)
+		readTestRequests(ctx, in, requests)
 	}()
-	responses := json.NewEncoder(p.stdout)
+	responses := json.NewEncoder(out)
 	for {
 		select {
 		case <-ctx.Done():
@@ -132,11 +130,11 @@ func (t *testServer) answer(ctx context.Context, r testRequest) (any, error) {
 
 // create returns the URL of the new database. The configured one is never opened.
 func (t *testServer) create(ctx context.Context, r testRequest) (string, error) {
-	declared, file, err := t.source.load(t.p)
+	declared, file, err := t.source.Load()
 	if err != nil {
 		return "", err
 	}
-	if file == noFile {
+	if file == configfile.None {
 		return "", errors.New("there is no tidewire.yaml in the working directory; name the file with the option config")
 	}
 	configured := string(declared.Database)
@@ -151,8 +149,8 @@ func (t *testServer) create(ctx context.Context, r testRequest) (string, error) 
 		return "", err
 	}
 	t.db = db
-	t.source.database = db.URL()
-	t.cfg, err = t.source.decode(t.p, file, t.source.source)
+	t.source.Database = db.URL()
+	t.cfg, err = t.source.DecodeAgain(file)
 	if err != nil {
 		return "", err
 	}
@@ -220,9 +218,9 @@ type testFacts struct {
 
 func (t *testServer) start(ctx context.Context) (*testFacts, error) {
 	if _, err := checks.VerdictOnFile(ctx, t.cfg); err != nil {
-		return nil, t.source.locate(t.p, err)
+		return nil, t.source.Locate(err)
 	}
-	logger := server.NewLogger(config.Log{Level: "warn"}, &slog.LevelVar{}, t.p.stderr)
+	logger := server.NewLogger(config.Log{Level: "warn"}, &slog.LevelVar{}, t.log)
 	kept, err := server.OpenStreams(t.cfg, logger)
 	if err != nil {
 		return nil, err
@@ -237,7 +235,7 @@ func (t *testServer) start(ctx context.Context) (*testFacts, error) {
 		err = checks.VerdictOnDatabase(ctx, s.Staged())
 	}
 	if err != nil {
-		return nil, t.source.locate(t.p, err)
+		return nil, t.source.Locate(err)
 	}
 	starting, failed := context.WithCancelCause(ctx)
 	t.running.Go(func() { failed(s.Node.Run(ctx)) })

@@ -1,4 +1,4 @@
-package cli
+package dev
 
 import (
 	"cmp"
@@ -47,10 +47,10 @@ type devTable struct {
 // withPreviews adds read-only queries over the tables of --database to a configuration.
 func (d *dev) withPreviews(ctx context.Context, cfg config.Config) (config.Config, devTables, error) {
 	page := devTables{Tables: []devTable{}, Private: len(cfg.Entities)+len(cfg.Queries) > 0}
-	if d.source.database == "" {
+	if d.opts.Source.Database == "" {
 		return cfg, page, nil
 	}
-	plan, err := propose(ctx, cfg, scaffold.Options{Preview: true, Queries: scaffold.PerKey}, d.p.stderr)
+	plan, err := scaffold.Propose(ctx, cfg, scaffold.Options{Preview: true, Queries: scaffold.PerKey}, d.opts.Stderr)
 	if err != nil {
 		return cfg, page, err
 	}

@@ -1,4 +1,5 @@
-package cli
+// Package resources fits a server to the memory and the open files that its process may use.
+package resources
 
 import (
 	"errors"
@@ -10,14 +11,15 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/units"
 	"github.com/tidewire/tidewire/internal/server/config"
+	"github.com/tidewire/tidewire/internal/server/configfile"
 )
 
 // softLimitPercent leaves a part of the container's memory for what Go's collector does not count,
 // such as socket buffers and SQLite's pages.
 const softLimitPercent = 90
 
-// cgroupMemory returns the memory limit of the process's cgroup, or zero if there is none.
-func cgroupMemory() (int64, error) {
+// CgroupMemory returns the memory limit of the process's cgroup, or zero if there is none.
+func CgroupMemory() (int64, error) {
 	limit, err := memlimit.FromCgroup()
 	if errors.Is(err, memlimit.ErrNoLimit) || errors.Is(err, memlimit.ErrNoCgroup) || errors.Is(err, memlimit.ErrCgroupsNotSupported) {
 		return 0, nil
@@ -25,14 +27,22 @@ func cgroupMemory() (int64, error) {
 	return int64(min(limit, math.MaxInt64)), err
 }
 
-// fitMemory adapts the defaults of a loaded configuration, and Go's collector, to the memory that
+// Memory says how much memory the process may use.
+type Memory struct {
+	// Container returns the limit of the container, or zero if it has none. It may be nil.
+	Container func() (bytes int64, err error)
+	// Setting is the value of GOMEMLIMIT.
+	Setting string
+}
+
+// Fit adapts the defaults of a loaded configuration, and Go's collector, to the memory that
 // the process may use.
-func (c *serveCmd) fitMemory(p *program, cfg *config.Config, logger *slog.Logger) error {
-	memory, source := p.limitMemory(logger)
+func (m Memory) Fit(file *configfile.Loader, cfg *config.Config, logger *slog.Logger) error {
+	memory, source := m.limit(logger)
 	if memory == 0 {
 		return nil
 	}
-	given, err := c.givenKeys(p)
+	given, err := file.GivenKeys()
 	if err != nil {
 		return err
 	}
@@ -50,28 +60,27 @@ func (c *serveCmd) fitMemory(p *program, cfg *config.Config, logger *slog.Logger
 	return nil
 }
 
-// limitMemory returns the memory that the process may use and what says so, or zero. In a container
+// limit returns the memory that the process may use and what says so, or zero. In a container
 // it also sets Go's soft limit, unless GOMEMLIMIT has done that.
-func (p *program) limitMemory(logger *slog.Logger) (bytes int64, source string) {
+func (m Memory) limit(logger *slog.Logger) (bytes int64, source string) {
 	var container int64
-	if p.containerMemory != nil {
+	if m.Container != nil {
 		var err error
-		container, err = p.containerMemory()
+		container, err = m.Container()
 		if err != nil {
 			logger.Info("the memory limit of the container is unknown; set GOMEMLIMIT if there is one", "error", err)
 		}
 	}
-	setting := p.getenv("GOMEMLIMIT")
-	soft, _ := units.Bytes(setting) // The runtime has checked it, and "off" is no limit.
+	soft, _ := units.Bytes(m.Setting) // The runtime has checked it, and "off" is no limit.
 	switch {
 	case container == 0:
 		return soft, "GOMEMLIMIT"
-	case setting == "":
+	case m.Setting == "":
 		soft = container / 100 * softLimitPercent
 		debug.SetMemoryLimit(soft)
 		logger.Info("the soft memory limit follows the container's", "soft_limit", soft, "memory", container)
 	case soft > container:
-		logger.Warn("GOMEMLIMIT is above the memory limit of the container", "GOMEMLIMIT", setting, "memory", container)
+		logger.Warn("GOMEMLIMIT is above the memory limit of the container", "GOMEMLIMIT", m.Setting, "memory", container)
 	}
 	return container, "cgroup"
 }

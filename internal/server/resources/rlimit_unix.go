@@ -1,6 +1,6 @@
 //go:build unix
 
-package cli
+package resources
 
 import (
 	"log/slog"
@@ -11,10 +11,10 @@ import (
 // sparedFiles is the number of descriptors that are reserved for everything but connections.
 const sparedFiles = 64
 
-// raiseFileLimit raises the limit of open files as far as it may, because each connection takes a
+// RaiseFileLimit raises the limit of open files as far as it may, because each connection takes a
 // descriptor. It returns how many connections are possible, at most the configured number. The
 // server then refuses further clients with a delay, instead of dropping them.
-func raiseFileLimit(log *slog.Logger, connections int) int {
+func RaiseFileLimit(log *slog.Logger, connections int) int {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		log.Warn("cannot read the open file limit", "error", err)
