@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/layout"
 	"github.com/tidewire/tidewire/internal/live/route"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // table is a table that queries read.
@@ -48,9 +47,9 @@ type plan struct {
 	described  *row.Table // the description of the table that it was compiled for
 	catalog    *resolved
 	kind       planKind
-	sharing    *sharing                   // nil unless the strategy is gated
-	delegation *delegation                // nil unless the strategy is delegated
-	proved     *plans.Proved[query.Query] // nil if its results are always read as declared
+	sharing    *sharing      // nil unless the strategy is gated
+	delegation *delegation   // nil unless the strategy is delegated
+	proved     *query.Proved // nil if its results are always read as declared
 	// restricted means that an access rule applies to its rows, or to those of an include.
 	restricted bool
 	rules      *ruleInputs // for a shared entry, those of its viewers
@@ -78,8 +77,8 @@ type shape struct {
 
 func newPlan(tp *template, t *table, q *query.Query) *plan {
 	p := &plan{t: tp, table: t, q: q, kind: kindOf(q), reads: tp.reads(q), rules: ruleInputsOf(tp, q)}
-	p.restricted = plans.Of(q).Restricted || slices.ContainsFunc(q.AllNested(), func(n *query.Nested) bool {
-		return plans.Of(n.Query).Restricted || plans.Of(n).Inherited || plans.Of(n).Checked != nil
+	p.restricted = q.Restricted || slices.ContainsFunc(q.AllNested(), func(n *query.Nested) bool {
+		return n.Query.Restricted || n.Inherited || n.Checked != nil
 	})
 	p.shape = &shape{columns: q.Columns, projection: q.Projection}
 	return p

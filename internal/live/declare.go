@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/route"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // template is a declared query.
@@ -54,7 +53,7 @@ type template struct {
 
 	generation uint64       // of the engine, when it came into force
 	cost       *readCost    // shared with its windows
-	served     *atomic.Bool // likewise: see [plans.Catalog.Served]
+	served     *atomic.Bool // likewise: see [query.Environment.Served]
 }
 
 func (tp *template) refuse(err error) {
@@ -197,7 +196,7 @@ func (e *Engine) compile(ctx context.Context, tp *template) (*plan, error) {
 	case err == nil && tp.form != nil: // Its declared query has had the warnings.
 		return p, nil
 	case err == nil:
-		if literal := plans.Of(p.q).ClockLiteral; literal != "" && !tp.unreported {
+		if literal := p.q.ClockLiteral; literal != "" && !tp.unreported {
 			e.log.Warn("a query depends on the clock but declares no every; assuming every: 1m", "query", tp.def.Name, "literal", literal)
 		}
 		e.denyLists.warn(e.log, p.q)

@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // DeclareRule declares a named condition, before the queries that call it are compiled.
@@ -55,7 +54,7 @@ func (d *declarations) catalog(ctx context.Context) query.Catalog {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := d.names
-	plans.Of(&c).Schema = &d.schema
+	c.SchemaCache = &d.schema
 	c.Table = func(name row.Name) (*row.Table, error) { return dbschema.In(ctx, d.db).Table(ctx, name) }
 	if db, ok := feed.As[sqlinfo.Analyzer](d.db); ok {
 		c.Analyze = func(sql string) (*sqlinfo.Select, error) { return db.AnalyzeSelect(ctx, sql) }
@@ -85,7 +84,7 @@ func (r *resolved) equal(o *resolved) bool {
 	if r.secured != nil && o.secured != nil && !r.secured.lacksSameGrants(o.secured) {
 		return false
 	}
-	if !slices.Equal(r.def.Columns, o.def.Columns) || !reflect.DeepEqual(plans.Of(&r.Catalog).Called, plans.Of(&o.Catalog).Called) {
+	if !slices.Equal(r.def.Columns, o.def.Columns) || !reflect.DeepEqual(r.Catalog.Called, o.Catalog.Called) {
 		return false
 	}
 	if !reflect.DeepEqual(r.indexes, o.indexes) {
@@ -101,7 +100,7 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 	for _, tp := range templates {
 		r, failures := &resolved{Catalog: d.catalog(ctx), def: tp.def, tables: map[row.Name]*row.Table{}}, map[row.Name]error{}
 		r.intervals = d.intervalsOf(tp)
-		plans.Of(&r.Catalog).Served = tp.served
+		r.Catalog.Served = tp.served
 		r.Table = func(name row.Name) (*row.Table, error) {
 			if _, asked := r.tables[name]; !asked {
 				r.tables[name], failures[name] = described.Table(ctx, name)
@@ -119,11 +118,11 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 			return err
 		}
 		if db, ok := feed.As[proofBounder](d.db); ok {
-			plans.Of(&r.Catalog).ProofRows = db.MaxProofRows()
+			r.Catalog.ProofRows = db.MaxProofRows()
 		}
 		if q, err := query.CompileWith(r.def, def, r.Catalog); err == nil {
-			if plans.Of(q).Split() == nil { // the parts may ask the database about other statements
-				plans.Of(q).Prove()
+			if q.Split() == nil { // the parts may ask the database about other statements
+				q.Prove()
 			}
 		}
 		if tp.hasForms() {
@@ -163,7 +162,7 @@ func (r *resolved) recordForForms(own *row.Table) {
 			_, _ = r.ForeignKeys(t.Identity()) // The caller learns of a failure.
 		}
 		if reliesOnIndexes {
-			plans.Of(&r.Catalog).Indexes(t)
+			r.Catalog.Indexes(t)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // denyListWarnings logs each filtered deny list once. A program that declares its sets in Go has no
@@ -13,7 +12,7 @@ import (
 type denyListWarnings struct{ logged sync.Map }
 
 func (w *denyListWarnings) warn(log *slog.Logger, q *query.Query) {
-	for _, list := range plans.Of(q).FilteredDenyLists {
+	for _, list := range q.FilteredDenyLists {
 		if _, isLogged := w.logged.LoadOrStore(list, true); isLogged {
 			continue
 		}

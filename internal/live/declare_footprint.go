@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 )
@@ -23,7 +22,7 @@ type footprint struct {
 	unfiltered []string // the entities that say so
 	// entities are those of declared that the template reads, also within rules.
 	entities []string
-	reads    []plans.Read
+	reads    []query.TableRead
 	invalid  bool // it does not compile
 	filtered bool
 	// takesNow means that $now would be one of its inputs.
@@ -42,15 +41,14 @@ func (d *declarations) footprintOf(tp *template, table *row.Table, catalog query
 	if own, found := ownRead(tp.def); found {
 		f.reads = append(f.reads, own)
 	}
-	hooks := plans.Of(&catalog)
-	hooks.Uses = f.noteEntity
-	hooks.Updates = secure.NoteUpdates(f.declared, &f.updates)
-	hooks.Access = secure.NoteAccesses(catalog.Entities, f.declared, &f.accesses)
-	hooks.Limit = func(read plans.Read) plans.Limit {
+	catalog.Uses = f.noteEntity
+	catalog.Updates = secure.NoteUpdates(f.declared, &f.updates)
+	catalog.Access = secure.NoteAccesses(catalog.Entities, f.declared, &f.accesses)
+	catalog.Limit = func(read query.TableRead) query.PolicyLimit {
 		f.reads = append(f.reads, read)
-		return plans.Limit{}
+		return query.PolicyLimit{}
 	}
-	hooks.Statement = func(s sqlinfo.RoleStatement) { f.needs = []rlsplan.Need{rlsplan.StatementNeed(tp.def.Name, s)} }
+	catalog.Statement = func(s sqlinfo.RoleStatement) { f.needs = []rlsplan.Need{rlsplan.StatementNeed(tp.def.Name, s)} }
 	f.noteEntity(tp.def.Entity)
 	q, err := query.CompileWith(tp.def, table, catalog)
 	f.invalid = err != nil
@@ -97,8 +95,8 @@ func (d *declarations) unfilteredEntities() (names []string) {
 }
 
 // ownRead returns the read of the table that a definition is over.
-func ownRead(def query.Definition) (_ plans.Read, found bool) {
-	return plans.Read{Table: row.ParseName(row.PostgreSQL, def.From), Entity: def.Entity}, def.From != ""
+func ownRead(def query.Definition) (_ query.TableRead, found bool) {
+	return query.TableRead{Table: row.ParseName(row.PostgreSQL, def.From), Entity: def.Entity}, def.From != ""
 }
 
 // isSecured reports whether an entity has row_security or imported policies.
@@ -112,7 +110,7 @@ func (f *footprint) noteEntity(name string) {
 	}
 }
 
-func (f *footprint) touchesRowSecurity(read plans.Read) bool {
+func (f *footprint) touchesRowSecurity(read query.TableRead) bool {
 	return slices.ContainsFunc(f.declared, func(en rlsplan.Entity) bool {
 		named := read.Entity == en.Name || read.Entity == "" && read.Table == en.Table
 		return named && en.Imported == ""
@@ -120,7 +118,7 @@ func (f *footprint) touchesRowSecurity(read plans.Read) bool {
 }
 
 // limits reports whether a read gets the policies of its table from a plan of its own.
-func (f *footprint) limits(read plans.Read) bool {
+func (f *footprint) limits(read query.TableRead) bool {
 	return f.filtered && !read.DenyList && !f.isSecured(read.Entity) && !slices.Contains(f.unfiltered, read.Entity)
 }
 
@@ -138,7 +136,7 @@ func checkCalled(called []rlsplan.Dependency, entities map[string]query.Visibili
 	for _, name := range slices.Sorted(maps.Keys(entities)) {
 		entity := entities[name]
 		for _, d := range called {
-			hidesColumns := len(plans.Narrow(d.Columns, entity.Columns)) < len(d.Columns)
+			hidesColumns := len(query.NarrowColumns(d.Columns, entity.Columns)) < len(d.Columns)
 			hidesRows := query.Restriction(entity.Visible) != "" || entity.Policy
 			if d.Table == row.ParseName(row.PostgreSQL, entity.From) && (hidesRows || hidesColumns) {
 				return fmt.Errorf("%w: a function reads %s, and entity %q cannot hide its rows or columns there: "+

@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // recordForeignKeys makes the catalog keep the database's answers. After stop it gives only those.
@@ -40,7 +39,7 @@ func (r *resolved) recordForeignKeys(unavailable *error) (stop func()) {
 // An include or a proof can presume that a new row has no children, and a foreign key decides how a
 // column that ignores case or padding is joined.
 func (p *plan) reliesOnForeignKeys() bool {
-	if slices.ContainsFunc(p.q.AllNested(), func(n *query.Nested) bool { return plans.Of(n).Owned }) {
+	if slices.ContainsFunc(p.q.AllNested(), func(n *query.Nested) bool { return n.Owned }) {
 		return true
 	}
 	if p.proved != nil && slices.ContainsFunc(p.proved.Includes.AllNested(), presumesNoReferences) {
@@ -53,7 +52,7 @@ func (p *plan) reliesOnForeignKeys() bool {
 }
 
 func presumesNoReferences(n *query.Nested) bool {
-	proof := plans.Of(n).Proof
+	proof := n.Proof
 	return proof != nil && proof.Grant != nil && proof.Grant.Referenced
 }
 

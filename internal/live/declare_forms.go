@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // form is the variant of a query for one filter without its values, one sort and one page window.
@@ -93,7 +92,7 @@ func compileForm(tp *template) (*plan, error) {
 	}
 	catalog := *declared.catalog
 	catalog.def = catalog.def.In(tp.form.window)
-	plans.Of(&catalog.Catalog).Declared = declared.q
+	catalog.Catalog.Declared = declared.q
 	t := declared.table
 	p, err := makePlan(tp, t, declared.described, &catalog)
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // recordIndexes lets the compiler ask for the indexes of tables, and makes the catalog keep the
@@ -15,7 +14,7 @@ import (
 func (r *resolved) recordIndexes(ctx context.Context, db feed.Database, unavailable *error) (stop func()) {
 	profiler, asks := feed.As[sqlinfo.Profiler](db)
 	r.indexes = map[row.Name][][]row.OrderKey{}
-	plans.Of(&r.Catalog).Indexes = func(t *row.Table) [][]row.OrderKey {
+	r.Catalog.Indexes = func(t *row.Table) [][]row.OrderKey {
 		if indexes, recorded := r.indexes[t.Name]; recorded || !asks {
 			return indexes
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 )
 
@@ -70,7 +69,7 @@ func (i intervals) forUnfollowed(entity string) time.Duration {
 
 // forUnknownBoundaries returns the interval for the results of a query that lack some boundaries.
 func (i intervals) forUnknownBoundaries(q *query.Query) (every time.Duration) {
-	if clock := plans.Of(q).Clock; clock != nil {
+	if clock := q.Clock; clock != nil {
 		for _, entities := range clock.Entities {
 			every = shortest(every, i.forClock(entities...))
 		}

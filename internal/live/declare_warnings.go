@@ -18,7 +18,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 )
@@ -242,12 +241,12 @@ func (c *declarationCheck) checkEntity(entity Entity) {
 		return
 	}
 	catalog := c.catalog
-	plans.Of(&catalog).Limit = func(read plans.Read) plans.Limit {
+	catalog.Limit = func(read query.TableRead) query.PolicyLimit {
 		if read.Entity == "" {
 			c.reportBypass("entity", entity.Name, read.Table, "its rules read",
 				"select FROM VISIBLE an entity with row_security over that table, or set unfiltered: true on this entity if the rules must see all rows")
 		}
-		return plans.Limit{}
+		return query.PolicyLimit{}
 	}
 	for _, rule := range []string{entity.Visible, entity.Write, entity.Insert, entity.Update, entity.UpdateCheck, entity.Delete} {
 		if strings.TrimSpace(rule) != "" {
@@ -345,7 +344,7 @@ func (c *declarationCheck) checkGrants(name, entity string, accesses []sqlinfo.A
 // checkAnonymousGrants reports a public query whose result lacks rows for anonymous users. Many
 // applications keep them out by granting them nothing, so they must be readers of some entity.
 func (c *declarationCheck) checkAnonymousGrants(def query.Definition, table *row.Table, catalog query.Catalog, f *footprint) {
-	if c.set == nil || !plans.Of(&def).Public {
+	if c.set == nil || !def.GuardIsPublic {
 		return
 	}
 	isReadable := func(entity string) bool { return c.set.Plan(entity).Readers&survey.Anonymous != 0 }
@@ -353,7 +352,7 @@ func (c *declarationCheck) checkAnonymousGrants(def query.Definition, table *row
 	if withheld == nil || !slices.ContainsFunc(f.entities, isReadable) {
 		return
 	}
-	plans.Of(&catalog).Limit = func(plans.Read) plans.Limit { return plans.Limit{} }
+	catalog.Limit = func(query.TableRead) query.PolicyLimit { return query.PolicyLimit{} }
 	secure.View{Set: c.set, Roles: survey.Anonymous}.Withhold(&def, &catalog, withheld)
 	q, err := query.CompileWith(def, table, catalog)
 	if err != nil { // It is reported where the query is compiled for clients.
@@ -361,7 +360,7 @@ func (c *declarationCheck) checkAnonymousGrants(def query.Definition, table *row
 	}
 	own, _ := ownRead(def)
 	missed := slices.DeleteFunc(slices.Clone(f.accesses), func(a sqlinfo.Access) bool {
-		return a.Relation != own.Table && !slices.Contains(plans.Of(q).Missed, a.Relation)
+		return a.Relation != own.Table && !slices.Contains(q.Missed, a.Relation)
 	})
 	if ungranted := c.set.Ungranted(survey.Anonymous, def.Entity, missed); ungranted != nil {
 		found := ungranted.AnonymousFinding()

@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Reason is why an entry shows a row or does not.
@@ -107,7 +106,7 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 
 // costsOf returns [Explanation.Costs].
 func costsOf(en *Entry) (costs []string) {
-	for _, g := range plans.Of(en.Query()).Cost().Growing {
+	for _, g := range en.Query().RuleCost().Growing {
 		costs = append(costs, g.String())
 	}
 	en.mu.Lock()
@@ -124,7 +123,7 @@ func costsOf(en *Entry) (costs []string) {
 	if fellBack {
 		costs = append(costs, fmt.Sprintf("this result has fallen back to following all that its actor may see: "+
 			"over %d rows of a rule's table belong to one row, too many included rows are hidden, "+
-			"old rows are unknown, or the change feed was down", plans.MaxProofRows))
+			"old rows are unknown, or the change feed was down", query.MaxProofRows))
 	}
 	return costs
 }
@@ -143,7 +142,7 @@ func (e *Engine) readRow(ctx context.Context, t *row.Table, key json.RawMessage,
 	for i, c := range t.Key {
 		name := fmt.Sprint("k", i)
 		if exactkey.Of(t).Has(c) {
-			name = fmt.Sprint(plans.KeyParam, i)
+			name = fmt.Sprint(query.KeyParam, i)
 		}
 		in[name] = parts[i]
 		where = append(where, sqltext.Quote(t.Columns[c].Name)+" = $"+name)
@@ -186,7 +185,7 @@ func (en *Entry) traceSecured(ctx context.Context, s feed.Snapshot, p *plan, b *
 		steps = append(steps, query.Step{Text: line, Holds: true})
 	}
 	snapshot, switches := s.(sqlrole.Snapshot)
-	asRole := switches && plans.Of(p.q).AsRole()
+	asRole := switches && p.q.AsRole()
 	if asRole {
 		if err := snapshot.Assume(ctx, new(p.delegation.config.Identity(en.actor))); err != nil {
 			return false, nil, err

@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/live/verify"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // verifier keeps the bound on revocations during an [overload]. It passes over all results at the
@@ -167,7 +166,7 @@ func isVerifiableLocked(en *Entry, inner *dependent) bool {
 
 // revokesInMemory reports whether a result needs no read to remove what its inner rows deny.
 func revokesInMemory(q *query.Query) bool {
-	isNegated := func(w *query.Watch) bool { return plans.Of(w.Query).Negated }
+	isNegated := func(w *query.Watch) bool { return w.Query.Negated }
 	needsRead := func(n *query.Nested) bool { return !revokesInMemory(n.Query) }
 	return q.Class != query.Rerun && !slices.ContainsFunc(q.Watches(), isNegated) && !slices.ContainsFunc(q.Nested, needsRead)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A fetch reads the groups of includes that a job needs and memory lacks, in place of the whole
@@ -124,7 +123,7 @@ func mayRevoke(q *query.Query, held func(key row.Value) *image, jobs ...job) boo
 		if h.kind == hitIncludes {
 			return slices.ContainsFunc(h.includes.Changes, func(c nest.Change) bool { return c.Latest != nil })
 		}
-		if h.img == nil || h.img.row == nil || !plans.Of(q).Restricted {
+		if h.img == nil || h.img.row == nil || !q.Restricted {
 			return false
 		}
 		old := held(h.img.key)

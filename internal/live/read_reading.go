@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/gate"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // reading is one read of an entry, of one page or several.
@@ -39,10 +38,10 @@ type reading struct {
 	draft      *nest.Draft      // that has read them
 	detached   bool             // see [readState]
 
-	proved *plans.Proved[query.Query] // nil unless the result is read in that form
-	checks gate.Checks                // of its gate, or of that form
-	list   *choice.List               // nil unless its own rule has proofs
-	totals *choice.Total              // in place of that list, for totals
+	proved *query.Proved // nil unless the result is read in that form
+	checks gate.Checks   // of its gate, or of that form
+	list   *choice.List  // nil unless its own rule has proofs
+	totals *choice.Total // in place of that list, for totals
 
 	want   int     // the most rows that the window takes
 	page   int     // rows to ask for at once

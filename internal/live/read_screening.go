@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/live/held"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A policy normally runs after the database has filtered. A cast in where could then fail on a row
@@ -22,7 +21,7 @@ import (
 const screenedReads = 4
 
 func (rd *reading) canScreen() bool {
-	return rd.en.ident.t.policy != nil && plans.Of(rd.bound.Query).Screening != nil
+	return rd.en.ident.t.policy != nil && rd.bound.Query.NeedsScreening()
 }
 
 // candidatePage is a page of rows that meet all conditions but the expressions.
@@ -51,7 +50,7 @@ func (q *question) selectScreened(ctx context.Context, s feed.Snapshot) error {
 		}
 		rd.en.e.stats.selects.Add(1)
 		among := feed.Select{Table: rd.bound.Query.Table}
-		among.SQL, among.Args = plans.Of(rd.bound.Query).Screening.Among(rd.bound, rowsWithKeys(among.Table, keys))
+		among.SQL, among.Args = rd.bound.Among(rowsWithKeys(among.Table, keys))
 		if err := rowstream.Select(ctx, s, among, sinkOf([]*question{q}, (*question).add)); err != nil {
 			return err
 		}
@@ -85,7 +84,7 @@ func (rd *reading) selectCandidates(ctx context.Context, s feed.Snapshot) (page 
 		offset = rd.total
 	}
 	candidates := feed.Select{Table: q.Table}
-	candidates.SQL, candidates.Args = plans.Of(q).Screening.Candidates(rd.bound, rd.page, offset, after)
+	candidates.SQL, candidates.Args = rd.bound.Candidates(rd.page, offset, after)
 	take := func(_ int, r row.Row) error {
 		rd.en.e.stats.rowsRead.Add(1)
 		page.rows++

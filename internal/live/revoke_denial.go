@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A policy may refuse an actor by raising an error. The entry then has no rows, but lives on, so
@@ -75,7 +74,7 @@ func (j *job) hidesRow(en *Entry, touches []touch) bool {
 		if h.kind == hitIncludes {
 			return slices.ContainsFunc(h.includes.Changes, func(c nest.Change) bool { return c.Latest != nil })
 		}
-		ruled := plans.Of(w.q).Restricted || w.q.Role != "" || en.ident.t.policy != nil
+		ruled := w.q.Restricted || w.q.Role != "" || en.ident.t.policy != nil
 		if !ruled || h.img == nil || h.img.row == nil || w.get(h.img.key) == nil {
 			return false
 		}

@@ -10,11 +10,10 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A result whose access rules read the clock is right from the beginning of its read until its
-// first [plans.Boundary]. One heap holds the boundaries of all results, so an idle result costs
+// first [query.Boundary]. One heap holds the boundaries of all results, so an idle result costs
 // nothing. At its boundary a result is treated as if an inner row had changed: it is read again,
 // together with the others that are due, and if that read is late, memory removes what has ended.
 //
@@ -37,12 +36,12 @@ type expiry struct {
 // validity is the time for which the result of a read is right. It is zero if time does not matter.
 type validity struct {
 	readAt time.Time
-	plans.Boundary
+	query.Boundary
 }
 
 // readsClock reports whether the plan's results can lose or gain rows by access rules without any
 // change in the feed.
-func (p *plan) readsClock() bool { return plans.Of(p.q).Clock != nil || p.periodic() }
+func (p *plan) readsClock() bool { return p.q.Clock != nil || p.periodic() }
 
 // periodic reports whether the plan's policies depend on something that only a read can find.
 func (p *plan) periodic() bool {
@@ -61,19 +60,19 @@ func (rd *reading) findBoundary() {
 		q = sets.Query()
 	}
 	if sets != nil {
-		plans.Of(sets).ReadAt = valid.readAt
+		sets.ReadAt = valid.readAt
 	}
 	valid.Boundary = boundaryOf(q, sets, imageRows(rd.res.images), valid.readAt).Or(rd.res.tree.Boundary())
-	clock := plans.Of(q).Clock
+	clock := q.Clock
 	privateIncludes := rd.plan.delegation != nil && clock != nil && clock.InIncludes // These have no inner rows.
 	valid.Partial = valid.Partial || privateIncludes || rd.plan.periodic()
 }
 
 // boundaryOf returns the first boundary after a time. The sets may be nil.
-func boundaryOf(q *query.Query, sets *query.Sets, own iter.Seq[row.Row], after time.Time) plans.Boundary {
-	clock := plans.Of(q).Clock
+func boundaryOf(q *query.Query, sets *query.Sets, own iter.Seq[row.Row], after time.Time) query.Boundary {
+	clock := q.Clock
 	if clock == nil {
-		return plans.Boundary{}
+		return query.Boundary{}
 	}
 	return clock.OfInnerRows(sets, after).Or(clock.OfOwnRows(own, after))
 }
@@ -89,15 +88,15 @@ func imageRows(images []*image) iter.Seq[row.Row] {
 }
 
 // ownBoundary returns the first boundary among the rows of a window, which may be nil.
-func (w *window) ownBoundary(after time.Time) plans.Boundary {
-	if w == nil || w.borrowed || plans.Of(w.q).Clock == nil {
-		return plans.Boundary{}
+func (w *window) ownBoundary(after time.Time) query.Boundary {
+	if w == nil || w.borrowed || w.q.Clock == nil {
+		return query.Boundary{}
 	}
 	images := make([]*image, len(w.slots))
 	for i, s := range w.slots {
 		images[i] = s.img
 	}
-	return plans.Of(w.q).Clock.OfOwnRows(imageRows(images), after)
+	return w.q.Clock.OfOwnRows(imageRows(images), after)
 }
 
 // renewExpiryLocked takes the validity of the read that has led to the present window. It reports
@@ -126,7 +125,7 @@ func (en *Entry) renewExpiryLocked(res *result) (hadExpired bool) {
 // noteBoundaries shortens the validity of the window by the rows and includes of a transaction.
 // Only the entry's worker calls it.
 func (en *Entry) noteBoundaries(touches []touch) {
-	clock := plans.Of(en.win.q).Clock
+	clock := en.win.q.Clock
 	if clock == nil {
 		return
 	}
@@ -148,7 +147,7 @@ func (en *Entry) noteBoundaries(touches []touch) {
 
 // reportUnreadable logs once for each column that it has a value which is no time. The checks at
 // startup cannot find one that is written later.
-func (e *Engine) reportUnreadable(b plans.Boundary) {
+func (e *Engine) reportUnreadable(b query.Boundary) {
 	if b.Unreadable == "" {
 		return
 	}
@@ -224,7 +223,7 @@ func (d *dependent) expireLocked() {
 // succeeds. The caller also holds the lock of the dependents.
 func (d *dependent) wakeAtNextBoundaryLocked(now time.Time) {
 	en := d.en
-	if plans.Of(en.plan.q).Clock == nil {
+	if en.plan.q.Clock == nil {
 		return
 	}
 	sets := d.tracker.Sets()

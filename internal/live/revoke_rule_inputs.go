@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/layout"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 )
 
@@ -15,7 +14,7 @@ import (
 // one that may have been revoked, and errs towards the latter.
 type ruleInputs struct {
 	q      *query.Query
-	tables []plans.RuleInput
+	tables []query.RuleInput
 	// unknown means that the rules are policies whose inputs were not found.
 	unknown bool
 	policed bool // the rows also pass a [Policy]
@@ -34,7 +33,7 @@ type evidence struct {
 	sameInnerRows, sameIncludes bool
 }
 
-func (e evidence) rulesOut(input plans.RuleInput, proofs []row.Name) bool {
+func (e evidence) rulesOut(input query.RuleInput, proofs []row.Name) bool {
 	if input.Subject {
 		return false
 	}
@@ -49,15 +48,15 @@ const maxExamined = 256
 
 func ruleInputsOf(tp *template, q *query.Query) *ruleInputs {
 	r := &ruleInputs{q: q, policed: tp.policy != nil}
-	r.tables = plans.Of(q).RuleInputs()
+	r.tables = q.RuleInputs()
 	for _, n := range q.AllNested() {
-		if plans.Of(n).Proof != nil { // Only a shared plan has proofs, and it takes its viewers' rules.
+		if n.Proof != nil { // Only a shared plan has proofs, and it takes its viewers' rules.
 			continue
 		}
-		if plans.Of(n).Inherited { // The join takes the place of the rule.
-			r.tables = append(r.tables, plans.RuleInput{Table: n.Query.Table, Columns: n.Query.Filter, Included: true})
+		if n.Inherited { // The join takes the place of the rule.
+			r.tables = append(r.tables, query.RuleInput{Table: n.Query.Table, Columns: n.Query.Filter, Included: true})
 		}
-		for _, input := range plans.Of(n.Query).RuleInputs() {
+		for _, input := range n.Query.RuleInputs() {
 			input.Included = true
 			input.Subject = false
 			r.tables = append(r.tables, input)
@@ -67,12 +66,12 @@ func ruleInputsOf(tp *template, q *query.Query) *ruleInputs {
 }
 
 // addProofs takes the proved form of the query, which may be nil.
-func (r *ruleInputs) addProofs(p *plans.Proved[query.Query]) {
+func (r *ruleInputs) addProofs(p *query.Proved) {
 	if p == nil {
 		return
 	}
 	for _, n := range p.Includes.AllNested() {
-		if proof := plans.Of(n).Proof; proof != nil && proof.Grant != nil {
+		if proof := n.Proof; proof != nil && proof.Grant != nil {
 			r.proofs = append(r.proofs, n.Query.Table.Identity())
 		}
 	}
@@ -106,11 +105,11 @@ func (r *ruleInputs) addPolicies(p *rlsplan.Plan, watched []watchedTable) {
 	}
 }
 
-func (r *ruleInputs) inputOf(t *row.Table, d rlsplan.Dependency) plans.RuleInput {
+func (r *ruleInputs) inputOf(t *row.Table, d rlsplan.Dependency) query.RuleInput {
 	if t.Identity() == r.q.Table.Identity() && !r.q.Definition.Derived() {
 		t = r.q.Table // Held rows have this layout.
 	}
-	input := plans.RuleInput{Table: t}
+	input := query.RuleInput{Table: t}
 	for i, c := range t.Columns {
 		if d.Columns == nil || slices.Contains(d.Columns, c.Name) {
 			input.Columns = input.Columns.With(i)
@@ -184,7 +183,7 @@ func (r *ruleInputs) riskUnderPolicy(ch *feed.Change, known evidence) risk {
 	return risk{rewritten: []PolicyRow{{own, now}}}
 }
 
-func (r *ruleInputs) riskOfChange(input plans.RuleInput, ch *feed.Change, known evidence) risk {
+func (r *ruleInputs) riskOfChange(input query.RuleInput, ch *feed.Change, known evidence) risk {
 	worst := risk{scope: anyRow}
 	if input.Included {
 		worst.scope = includedRows

@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/layout"
 	"github.com/tidewire/tidewire/internal/live/livehooks"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // witness is an entry that may prove, without a read, that its actor can still see a row.
@@ -113,7 +112,7 @@ func (w witness) allowsOwnPartLocked(t *row.Table, r row.Row) (allowed bool, res
 		return v.inner.gate.Tracker.Sets().Match(r) == query.True, v.shared.en
 	case *dependent:
 		// An outdated tracker lacks the rows that a new row leads to, which a negation would need.
-		denies := slices.ContainsFunc(en.plan.rules.tables, func(input plans.RuleInput) bool { return input.Denies })
+		denies := slices.ContainsFunc(en.plan.rules.tables, func(input query.RuleInput) bool { return input.Denies })
 		if kind.tracker == nil || denies && kind.changed {
 			break
 		}
@@ -122,14 +121,14 @@ func (w witness) allowsOwnPartLocked(t *row.Table, r row.Row) (allowed bool, res
 			return en.chosen.chooser.provesLocked(sets, r), nil
 		}
 	}
-	return sets.Query() == q && plans.Of(q).Allows(sets, r), nil
+	return sets.Query() == q && sets.Allows(r), nil
 }
 
 // provesLocked reports whether the store has proofs by which a row belongs to the list of some own
 // rows.
 func (c *chooser) provesLocked(own *query.Sets, r row.Row) (proved bool) {
-	c.e.dependents.includes.Prove(c.plan.proved.Includes, r, func(e *plans.Evidence) {
-		plans.Of(own).Evidence = e
+	c.e.dependents.includes.Prove(c.plan.proved.Includes, r, func(e *query.Evidence) {
+		own.Evidence = e
 		proved = own.Match(r) == query.True
 	})
 	return proved
@@ -141,12 +140,12 @@ func (w witness) showsEqual(t *row.Table, r row.Row) bool {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	// A viewer cannot tell what its shared entry has missed.
-	if !w.isReliableLocked(t) || en.plan.sharing != nil || plans.Of(en.plan.q).Clock != nil {
+	if !w.isReliableLocked(t) || en.plan.sharing != nil || en.plan.q.Clock != nil {
 		return false
 	}
 	rules := en.plan.rules
 	isEqual := func(s slot) bool {
-		return !slices.ContainsFunc(rules.tables, func(input plans.RuleInput) bool {
+		return !slices.ContainsFunc(rules.tables, func(input query.RuleInput) bool {
 			return input.Subject && (!rules.holds(s.img.row, input.Columns) || input.Columns.Differs(s.img.row, r))
 		})
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/live/rowcheck"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A row check is an entry of a hidden query that selects the key of one row. It has the strategy
@@ -89,7 +88,7 @@ func (d *declarations) declareCheck(ctx context.Context, rule rowcheck.Rule, s s
 	}
 	def.Where = strings.Join(pins, " AND ")
 	def.From, def.EntityVisible = entity.From, entity.Visible
-	plans.Of(&def).Generated = true
+	def.Generated = true
 	tp := d.newTemplate(def, entity.Policy, entity.Name, s)
 	tp.generation = generation
 	tp.checkedKey = keyColumns
@@ -131,7 +130,7 @@ func (c *rowChecks) plan(ctx context.Context, rule rowcheck.Rule) (*plan, error)
 			return nil, fmt.Errorf("%w: the rule reads $%s, but a row guard has no input", rowcheck.ErrInvalid, param.Name)
 		}
 	}
-	if literal := plans.Of(p.q).ClockLiteral; literal != "" {
+	if literal := p.q.ClockLiteral; literal != "" {
 		return nil, fmt.Errorf("%w: the rule reads %s, which a row guard cannot follow: compare a column with $now in the rule itself", rowcheck.ErrInvalid, literal)
 	}
 	if err := p.checkPrompt(); err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/live/rowcheck"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 )
 
@@ -21,7 +20,7 @@ func (c *rowChecks) Audience(ctx context.Context, entity string) (rowcheck.Audie
 	}
 	table := p.q.Table
 	a := rowcheck.Audience{Table: table.Identity(), Key: p.t.checkedKey, Partial: p.t.policy != nil || p.q.Role != ""}
-	for _, column := range plans.Of(p.q).RuleColumns() {
+	for _, column := range p.q.RuleColumns() {
 		if slices.Contains(table.Key, column) {
 			a.Partial = true
 		} else {
@@ -83,7 +82,7 @@ func (c *rowChecks) readColumns(ctx context.Context, entity string, key rowcheck
 			return nil, nil, err
 		}
 	}
-	sql, args := plans.Of(p.q).ByKeys([]row.Row{keyed}, selected)
+	sql, args := p.q.ByKeys([]row.Row{keyed}, selected)
 	matches := func(r row.Row) bool { return table.KeyOf(r) == table.KeyOf(keyed) }
 	var found []row.Row
 	err = c.opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.InPlace, Access: true}), func(s feed.Snapshot) (err error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/rowcheck"
-	"github.com/tidewire/tidewire/internal/query/plans"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 func (c *rowChecks) Basis(ctx context.Context, entity string) (rowcheck.Basis, error) {
@@ -18,20 +18,20 @@ func (c *rowChecks) Basis(ctx context.Context, entity string) (rowcheck.Basis, e
 	}
 	table := p.q.Table
 	b := rowcheck.Basis{Table: table, Writable: c.declared.writableBeside(entity)}
-	for _, column := range plans.Of(p.q).RuleColumns() {
+	for _, column := range p.q.RuleColumns() {
 		b.Columns = append(b.Columns, table.Columns[column].Name)
 	}
 	if declared, _ := c.Entity(entity); declared.Policy != nil {
 		b.Columns = append(b.Columns, declared.PolicyColumns...)
 		b.IsIncomplete = declared.PolicyColumns == nil
 	}
-	granting := plans.Of(p.q).GrantingTables()
+	granting := p.q.GrantingTables()
 	if p.delegation != nil && slices.Contains(p.delegation.entities, entity) {
 		own := p.catalog.secured.view.Set.Plan(entity).Own.Columns
 		b.Columns = append(b.Columns, own...)
 		b.IsIncomplete = b.IsIncomplete || own == nil
 		for _, w := range p.catalog.secured.depends {
-			granting = append(granting, plans.GrantingTable{Table: w.table, Reads: w.columns})
+			granting = append(granting, query.GrantingTable{Table: w.table, Reads: w.columns})
 		}
 	}
 	isUnread := func(key int) bool { return !slices.Contains(b.Columns, table.Columns[key].Name) }
@@ -45,7 +45,7 @@ func (c *rowChecks) Basis(ctx context.Context, entity string) (rowcheck.Basis, e
 
 // membershipsOf returns the granting tables that name a row. Where the rule does not show by which
 // columns, as in a function or a named set, their foreign keys do.
-func (c *rowChecks) membershipsOf(ctx context.Context, table *row.Table, granting []plans.GrantingTable) (all []rowcheck.Membership, _ error) {
+func (c *rowChecks) membershipsOf(ctx context.Context, table *row.Table, granting []query.GrantingTable) (all []rowcheck.Membership, _ error) {
 	described := c.declared.schema.Describe(ctx, c.opts.Database, time.Now())
 	for _, g := range granting {
 		if g.Key == nil {

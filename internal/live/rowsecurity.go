@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/rowcheck"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 )
@@ -212,19 +211,19 @@ func (s *secured) apply(tp *template, declared query.Catalog) (query.Definition,
 	} else if s.reads.isSecured(def.Entity) {
 		def = s.view.Definition(def, def.Entity)
 	}
-	plans.Of(&catalog).Limit = func(read plans.Read) plans.Limit {
+	catalog.Limit = func(read query.TableRead) query.PolicyLimit {
 		if !s.reads.limits(read) {
-			return plans.Limit{}
+			return query.PolicyLimit{}
 		}
 		return s.view.Limit(rlsplan.TableNeed(read.Table).Name)
 	}
 	if s.reads.filtered {
-		plans.Of(&catalog).GrantedByColumn = s.view.GrantedByColumn
+		catalog.GrantedByColumn = s.view.GrantedByColumn
 	}
 	if s.withheld != nil {
 		s.view.Withhold(&def, &catalog, s.withheld)
 	}
-	plans.Of(&catalog).WholeRows = tp.policy != nil
+	catalog.WholeRows = tp.policy != nil
 	hasClock := func(entity string) bool { return s.view.Set.Plan(entity).Clock }
 	// A translated policy with now() has always stood in for the query's own every. A query that
 	// relies on that must neither stop compiling nor let clients choose its $now.
@@ -244,12 +243,12 @@ func (s *secured) applyToStatement(tp *template, declared query.Catalog) query.C
 	plan := s.reads.needs[0].Name
 	if !tp.def.Unfiltered {
 		s.bypassed = checkCalled(s.view.Set.Plan(plan).Called, declared.Entities)
-		plans.Of(&declared).Called = s.view.CalledWithColumns(plan, declared.Entities)
+		declared.Called = s.view.CalledWithColumns(plan, declared.Entities)
 	}
-	plans.Of(&declared).Role = s.view.Set.RoleName(s.view.Roles)
-	plans.Of(&declared).MayName = s.view.MayName
-	plans.Of(&declared).Updates = s.view.Updates(s.reads.declared)
-	plans.Of(&declared).StatementClosed = !s.view.Evaluates(plan)
+	declared.Role = s.view.Set.RoleName(s.view.Roles)
+	declared.MayName = s.view.MayName
+	declared.Updates = s.view.Updates(s.reads.declared)
+	declared.StatementClosed = !s.view.Evaluates(plan)
 	return declared
 }
 

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Shape is what a client must know of an entry to predict which rows it shows, and where. The rows
@@ -75,7 +74,7 @@ func (en *Entry) Shape() (s Shape, ok bool) {
 	}
 	// Only a served shape has marks, so that generated files do not depend on them.
 	if s.Where != nil {
-		s.Where = plans.Of(q).MarkedPredicate(declared, q.Definition.Name+" "+s.Fingerprint+" ").(*query.Predicate)
+		s.Where = q.MarkedPredicate(declared, q.Definition.Name+" "+s.Fingerprint+" ")
 	}
 	s.Params, s.Policy = json.RawMessage(en.ident.text), tp.policy != nil
 	return s, true
@@ -100,7 +99,7 @@ func ShapeOf(q *query.Query) Shape {
 // levelOf returns the shape of a query or of an include, given the definitions of its includes.
 func levelOf(q *query.Query, includes map[string]query.Include) Shape {
 	s := Shape{Of: q.Definition.Entity, Order: q.Ordering(), Limit: q.Definition.Limit, Page: q.Definition.Page}
-	if plans.Of(q).LastWindow {
+	if q.LastWindow {
 		s.Limit++
 	}
 	for _, c := range q.Table.Key {

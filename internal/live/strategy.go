@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // strategy keeps one result up to date. An [Entry] owns the queue, the window and the frames, and
@@ -100,7 +99,7 @@ func kindOf(q *query.Query) planKind {
 	switch {
 	case q.Aggregation() != nil:
 		return aggregatedPlan
-	case len(q.InnerTables()) > 0, plans.Of(q).Clock != nil, plans.Of(q).Search != nil && !q.Evaluable():
+	case len(q.InnerTables()) > 0, q.Clock != nil, q.Search != nil && !q.Evaluable():
 		return dependentPlan
 	case q.Class == query.Rerun, !q.ExactFilter():
 		return evaluatedPlan

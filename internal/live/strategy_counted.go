@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/choice"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // This file has what a worker does for totals whose rule has proofs. Their [counter] only says
@@ -97,7 +96,7 @@ func (w *window) matchesProved(v choice.Version) query.Truth {
 	if v.Row == nil {
 		return query.False
 	}
-	plans.Of(w.sets).Evidence = v.Proofs
-	defer func() { plans.Of(w.sets).Evidence = nil }()
+	w.sets.Evidence = v.Proofs
+	defer func() { w.sets.Evidence = nil }()
 	return w.sets.Match(v.Row)
 }

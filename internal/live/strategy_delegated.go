@@ -11,7 +11,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 )
 
@@ -63,7 +62,7 @@ func newDelegation(s *secured, q *query.Query) (*delegation, error) {
 		if err := secure.CheckNegations(n.Query, s.view.Set.Policed); err != nil {
 			return nil, err
 		}
-		for _, source := range plans.Of(n.Query).Sources() {
+		for _, source := range n.Query.Sources() {
 			if source.Own {
 				d.watchInclude(s, n)
 			} else {
@@ -145,7 +144,7 @@ func (delegated) decide(en *Entry, w *window, j job, touches []touch, missing ga
 			return nil, outcomeReread
 		}
 		return touches, outcomeApply
-	case !w.tree.Extensible() || en.ident.t.policy != nil || !plans.Of(w.q).AsRole():
+	case !w.tree.Extensible() || en.ident.t.policy != nil || !w.q.AsRole():
 		return nil, outcomeReread
 	}
 	return nil, outcomeEvaluate
@@ -228,11 +227,11 @@ type roleReader struct {
 
 // enter prepares for a statement of a query or an include.
 func (rr *roleReader) enter(ctx context.Context, q *query.Query, id *sqlrole.Identity) error {
-	if !plans.Of(q).AsRole() {
+	if !q.AsRole() {
 		id = nil
 	}
 	// The pins run for each actor, because leaving an actor may release their locks.
-	if pins := plans.Of(q).Pins; pins != "" {
+	if pins := q.Pins; pins != "" {
 		if err := rr.assume(ctx, nil); err != nil {
 			return err
 		}

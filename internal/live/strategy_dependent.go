@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/gate"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // This file keeps a result current that depends on several tables. That is a query with subqueries
@@ -176,7 +175,7 @@ func (d *dependent) beginLocked(rd *reading) intake {
 // not if the clock, an incomplete watch or an outage can have changed them unnoticed.
 func (d *dependent) mayBorrowLocked() bool {
 	q := d.en.plan.q
-	clock := plans.Of(q).Clock
+	clock := q.Clock
 	timed := q.Definition.Every > 0 || clock != nil && clock.InIncludes
 	return !d.readsAllGroups && d.en.sweptAt == 0 && !timed && !q.Audited() && !d.en.e.outage.active.Load()
 }
@@ -273,9 +272,9 @@ type joined struct {
 	torn    int             // reads in a row whose snapshot was no point of the log
 	audit   bool            // it is being read although no change has reached it
 
-	proved    *plans.Proved[query.Query] // nil unless it was read in that form
-	checks    gate.Checks                // of the gate, or of that form; used with dependents.mu
-	hasProofs bool                       // see [reading.hasProofs]
+	proved    *query.Proved // nil unless it was read in that form
+	checks    gate.Checks   // of the gate, or of that form; used with dependents.mu
+	hasProofs bool          // see [reading.hasProofs]
 
 	// While the entry drops transactions. Included rows are missed under their include, and the
 	// entry's own under nil.

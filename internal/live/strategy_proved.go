@@ -8,10 +8,9 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/live/gate"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
-// A [dependent] entry is read in one of two forms. In the proved form ([plans.Proved]) it keeps
+// A [dependent] entry is read in one of two forms. In the proved form ([query.Proved]) it keeps
 // only its actor's own rows. Its includes are read without their rules, so all actors share them,
 // and the entry applies these rules when it renders a row. In the declared form all rules are in
 // the statements. That form is the fallback when memory cannot decide, when hidden rows exceed a
@@ -20,16 +19,16 @@ import (
 // errUnproved means that a read in the proved form cannot serve its entry.
 var errUnproved = errors.New("live: memory cannot decide the rules")
 
-// proofBounder is a database that lowers [plans.MaxProofRows], so that small tables in a test reach
+// proofBounder is a database that lowers [query.MaxProofRows], so that small tables in a test reach
 // the fallbacks.
 type proofBounder interface{ MaxProofRows() int }
 
 // provedFormOf returns nil if the results of a plan are always read as declared.
-func provedFormOf(p *plan) *plans.Proved[query.Query] {
+func provedFormOf(p *plan) *query.Proved {
 	if !p.kind.hasInnerRows() || p.sharing != nil || p.t.policy != nil {
 		return nil
 	}
-	return plans.Of(p.q).Prove()
+	return p.q.Prove()
 }
 
 // chooseFormLocked decides in which form a whole result is read.
@@ -93,9 +92,9 @@ func (rd *reading) hasProofs() bool {
 		return false
 	}
 	if rd.gate != nil {
-		return plans.Of(rd.plan.sharing.split.Shared).HasProofs
+		return rd.plan.sharing.split.Shared.HasProofs
 	}
-	return plans.Of(rd.includesQuery()).HasProofs
+	return rd.includesQuery().HasProofs
 }
 
 // includesQuery returns the query whose includes are read.

@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/live/batch"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Only the database knows whether a changed row matches a search, and most rows match few of those
@@ -40,7 +39,7 @@ type searchedRow struct {
 
 // unsearched returns the rows of some jobs that are worth asking about for an input.
 func unsearched(q *query.Query, input string, jobs ...job) searchedRows {
-	search := plans.Of(q).Search
+	search := q.Search
 	if search == nil || !search.HasWords(input) {
 		return nil
 	}
@@ -83,12 +82,12 @@ func (r *reads) search(ctx context.Context, all []*reading) (fence feed.Fence, e
 				break
 			}
 			p = rd.plan
-			bound, err := plans.Of(p.q).Search.Misses(rd.en.ident.text, searched.row)
+			bound, err := p.q.Search.Misses(rd.en.ident.text, searched.row)
 			if err != nil {
 				return nil, err
 			}
 			asked = append(asked, searched)
-			bounds = append(bounds, bound.(*query.Bound))
+			bounds = append(bounds, bound)
 		}
 	}
 	if p == nil {

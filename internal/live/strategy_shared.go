@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A shared entry is the result of a query without the rules that gates decide. It has no id on the
@@ -26,7 +25,7 @@ const sharedID = "shared"
 
 // sharing is what the viewers of one plan have in common.
 type sharing struct {
-	split *plans.Split[query.Query]
+	split *query.Split
 	plan  *plan // of the shared entries
 	// gateTables are those that a gate and its checks read.
 	gateTables []*row.Table
@@ -72,7 +71,7 @@ func newSharing(p *plan) *sharing {
 	if p.t.policy != nil || p.delegation != nil {
 		return nil
 	}
-	split := plans.Of(p.q).Split()
+	split := p.q.Split()
 	if split == nil {
 		return nil
 	}
@@ -152,7 +151,7 @@ func (s *sharedResult) list() []*viewer {
 // joinShared adds a viewer to the shared result for its input, which it makes if there is none. The
 // caller later calls [sharedResult.leave].
 func (e *Engine) joinShared(v *viewer, p *plan) (*sharedResult, error) {
-	text, err := plans.Only(v.en.ident.text, p.sharing.split.SharedParams)
+	text, err := query.OnlyParams(v.en.ident.text, p.sharing.split.SharedParams)
 	if err != nil {
 		return nil, err
 	}

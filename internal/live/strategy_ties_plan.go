@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 )
 
@@ -53,7 +52,7 @@ func (p *tiePlacer) place(t tie) {
 		}
 	}
 	for _, n := range q.AllNested() {
-		for _, source := range plans.Of(n.Query).Sources() {
+		for _, source := range n.Query.Sources() {
 			switch {
 			case source.Table.Identity() != t.RowTable:
 			case source.Own:
@@ -131,7 +130,7 @@ func (p *tiePlacer) parentOf(n *query.Nested) (above *query.Nested, parent *quer
 // parentColumn returns the parent's column that has the same bytes as one of an include, or -1.
 func parentColumn(n *query.Nested, column int, parent *row.Table) int {
 	loose := func(c row.Column) bool { return c.Type.Kind == row.Text && c.Type.Collation == row.Custom }
-	for _, link := range plans.Of(n).Comparable {
+	for _, link := range n.Comparable {
 		if link.Child == column && !loose(n.Query.Table.Columns[column]) && !loose(parent.Columns[link.Parent]) {
 			return link.Parent
 		}
@@ -141,8 +140,8 @@ func parentColumn(n *query.Nested, column int, parent *row.Table) int {
 
 // junctionOf returns the junction rows of an include if it reads a table only for them, or nil.
 func junctionOf(n *query.Nested, table *row.Table) *query.Nested {
-	j := plans.Of(n).Junction
-	mentions := slices.DeleteFunc(plans.Of(n.Query).Sources(), func(s plans.Source) bool {
+	j := n.Junction
+	mentions := slices.DeleteFunc(n.Query.Sources(), func(s query.Source) bool {
 		return s.Own || s.Table.Identity() != table.Identity()
 	})
 	if j == nil || j.Rows.Query.Table.Identity() != table.Identity() || len(mentions) != 1 {

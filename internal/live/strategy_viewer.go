@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/gate"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // viewer is what the [gated] strategy keeps for an entry.
@@ -239,7 +238,7 @@ func (v *viewer) withoutRevoked(outdated []*query.Sets) *window {
 // behind, and returns those that have changed.
 func (v *viewer) presentProofs() nest.Present {
 	checked := v.shows.of.checked
-	if !plans.Of(checked.q).HasProofs {
+	if !checked.q.HasProofs {
 		return nil
 	}
 	rows := make([]nest.Related, len(checked.rows))

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // totalsShape lets a client apply its writes to the counts of a query with Values. On maps each
@@ -22,11 +21,10 @@ type totalsShape struct {
 // totalsShapeOf implements [livehooks.Results.Totals].
 func totalsShapeOf(en *Entry) json.RawMessage {
 	q := en.Query()
-	describe := plans.Of(q).CountedRows
-	if describe == nil || describe() == nil {
+	counted := q.CountedRows()
+	if counted == nil {
 		return nil
 	}
-	counted := describe()
 	rows := levelOf(counted.Rows, nil)
 	s := totalsShape{
 		CountedRows: CountedRows{Of: rows.Of, Key: rows.Key, On: map[string]string{}, Where: rows.Where},

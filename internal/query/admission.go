@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -20,10 +19,10 @@ import (
 //
 // becomes hasRole(org, 'hr'). For the other inputs, see [compiler.relax].
 
-// admission is the state of the compiler for a [plans.AdmissionRequest].
+// admission is the state of the compiler for a [AdmissionRequest].
 type admission struct {
-	*plans.AdmissionRequest
-	plans.Admission
+	*AdmissionRequest
+	Admission
 	pins  map[string]int // the column of each pinned input
 	lists map[string]int // the column that is looked up in each list
 	// alternatives are the inputs within an OR, for which other values than the row's may select
@@ -43,7 +42,7 @@ const junctionParent = "_junction_parent"
 
 // beginAdmission rewrites the definition, if the catalog asks for an admission.
 func (c *compiler) beginAdmission() (err error) {
-	request := c.security().Admission
+	request := c.catalog.Admission
 	if request == nil {
 		return nil
 	}
@@ -62,7 +61,7 @@ func (c *compiler) beginAdmission() (err error) {
 	}
 	c.admission.TakesKeys = request.ForList && !request.Searches && len(request.Path) == 0 && hasPlainKey(c.q.Table)
 	record, err := c.pathCondition(c.q.Table, def.Include, request.Path)
-	def.Where = plans.Both(def.Where+"\n", record) // It may end in a comment.
+	def.Where = Both(def.Where+"\n", record) // It may end in a comment.
 	def.Include = nil
 	return err
 }
@@ -132,7 +131,7 @@ func (c *compiler) unpinPatterns(where syntax.Expr) {
 }
 
 func isClientInput(name string) bool {
-	return !strings.HasPrefix(name, actorPrefix) && !strings.HasPrefix(name, plans.KeyParam)
+	return !strings.HasPrefix(name, actorPrefix) && !strings.HasPrefix(name, KeyParam)
 }
 
 // pathCondition returns the condition that a row of a table is the record, or includes it.
@@ -141,13 +140,13 @@ func (c *compiler) pathCondition(t *row.Table, includes map[string]Include, path
 	var parts []string
 	if len(path) == 0 && c.admission.TakesKeys {
 		for i, column := range t.Key {
-			parts = append(parts, fmt.Sprintf("%s IN $%s%d", name(t, column), plans.KeysParam, i))
+			parts = append(parts, fmt.Sprintf("%s IN $%s%d", name(t, column), KeysParam, i))
 		}
 		return strings.Join(parts, " AND "), nil
 	}
 	if len(path) == 0 {
 		for i, column := range t.Key {
-			parts = append(parts, fmt.Sprintf("%s = $%s%d", name(t, column), plans.KeyParam, i))
+			parts = append(parts, fmt.Sprintf("%s = $%s%d", name(t, column), KeyParam, i))
 		}
 		return strings.Join(parts, " AND "), nil
 	}
@@ -168,7 +167,7 @@ func (c *compiler) pathCondition(t *row.Table, includes map[string]Include, path
 		parts = append(parts, fmt.Sprintf("EXISTS (SELECT 1 FROM %s j WHERE %s AND %s)", m[1], toParent, toRelated))
 	}
 	rest, err := c.pathCondition(child, inc.Include, path[1:])
-	where := plans.Both(inc.Where+"\n", strings.Join(append(parts, rest), " AND "))
+	where := Both(inc.Where+"\n", strings.Join(append(parts, rest), " AND "))
 	return fmt.Sprintf("EXISTS (SELECT 1 FROM VISIBLE %s %s WHERE %s)", sqltext.Quote(n.Entity), sqltext.Quote(child.Identity().Table), where), err
 }
 
@@ -216,12 +215,12 @@ func (c *compiler) finishAdmission(parts []*node) (err error) {
 		p := &q.params[i]
 		p.used = true
 		p.spec.Optional = true
-		p.stored = p.stored || strings.HasPrefix(p.name, plans.KeyParam)
+		p.stored = p.stored || strings.HasPrefix(p.name, KeyParam)
 	}
 	c.describeAdmission(conjunction(parts[:own]))
 	a.Lookups = c.lookupsFromRecord(parts[0])
-	q.sparse = !c.security().WholeRows
-	plans.Of(q).Admission = &a.Admission
+	q.sparse = !c.catalog.WholeRows
+	q.Admission = &a.Admission
 	return nil
 }
 

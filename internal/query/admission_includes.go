@@ -2,8 +2,6 @@ package query
 
 import (
 	"slices"
-
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // An admission has only the includes that lead to its record. The guard may still read an input of
@@ -16,8 +14,9 @@ func (c *compiler) inputsWithIncludes() []param {
 	}
 	// The engine must not take what this compilation reads for reads of the admission.
 	catalog := c.catalog
-	security := c.security()
-	*plans.Of(&catalog) = plans.Catalog{Inner: security.Inner, Role: security.Role, Policed: security.Policed}
+	catalog.Environment = Environment{
+		Inner: catalog.Inner, Role: catalog.Role, Policed: catalog.Policed,
+	}
 	whole, err := CompileWith(c.q.Definition, c.q.Table, catalog)
 	if err != nil { // The guard is then asked without these inputs.
 		return nil

@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // The admission of an included record is compiled as
@@ -25,9 +24,9 @@ type recordPath struct {
 	conditions []*node
 }
 
-func testsKey(n *node) bool { return strings.HasPrefix(n.arg.param, plans.KeyParam) }
+func testsKey(n *node) bool { return strings.HasPrefix(n.arg.param, KeyParam) }
 
-// andSameSpelling completes the test of a [plans.KeyParam]. In SQLite, the index of that
+// andSameSpelling completes the test of a [KeyParam]. In SQLite, the index of that
 // key may allow two rows that its column's collation takes for equal.
 func (w *writer) andSameSpelling(n *node) {
 	if !testsKey(n) || n.col < 0 {
@@ -94,7 +93,7 @@ func (q *Query) guardedOnPath(test *node, guards []*node) *node {
 
 // isAboutIncluded reports whether the query is the admission of an included record.
 func (q *Query) isAboutIncluded() bool {
-	return plans.Of(q).Admission != nil && slices.ContainsFunc(conjuncts(q.where), leadsToRecord)
+	return q.Admission != nil && slices.ContainsFunc(conjuncts(q.where), leadsToRecord)
 }
 
 // parentsOfRecord writes the test for some rows that meet the condition of such an admission.

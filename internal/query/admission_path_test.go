@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // indexedCatalog creates three tables with the indexed columns id, up and down.
@@ -46,18 +45,18 @@ func TestAnAdmissionScansNoIndexedTable(t *testing.T) {
 		"an author":       {Include: including(query.Include{Many: "b", By: "up", Limit: 5, Include: including(query.Include{One: "c", On: map[string]string{"id": "down"}})})},
 		"nested includes": {Where: "id = $id", Include: including(query.Include{Many: "b", By: "up", Limit: 5, Include: children})},
 	} {
-		request := &plans.AdmissionRequest{GuardReads: func(string) bool { return false }}
+		request := &query.AdmissionRequest{GuardReads: func(string) bool { return false }}
 		for includes := def.Include; includes != nil; includes = includes["x"].Include {
 			request.Path = append(request.Path, "x")
 		}
-		plans.Of(&catalog).Admission = request
+		catalog.Admission = request
 		def.Name, def.Entity = "q", "a"
 		table, _ := catalog.Table(row.ParseName(row.SQLite, "a"))
 		q, err := query.CompileWith(def, table, catalog)
 		if err != nil {
 			t.Fatal(name, err)
 		}
-		in, err := q.Input([]byte(`{"`+plans.KeyParam+`0": 1}`), nil)
+		in, err := q.Input([]byte(`{"`+query.KeyParam+`0": 1}`), nil)
 		if err != nil {
 			t.Fatal(name, err)
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query/candidates"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // This file writes the statements that read the samples of a search for one record.
@@ -19,7 +18,7 @@ type sample struct {
 	term     int
 	within   []*subquery // from the outermost
 	known    []*node     // see [compiler.whereKnown]
-	policyOf string      // see [plans.Sample]
+	policyOf string      // see [Sample]
 	result   *row.Table
 	position int // of the term in the result
 }
@@ -28,7 +27,7 @@ type sample struct {
 func (c *compiler) completed(s sample) sample {
 	if s.policyOf == "" {
 		s.known = c.whereKnown(c.q.operandsOfTerm(s.term).columns)
-		s.result = &row.Table{Name: plans.NoTable, Engine: c.q.Table.Engine, Columns: []row.Column{{Type: c.typ(s.term)}}}
+		s.result = &row.Table{Name: NoTable, Engine: c.q.Table.Engine, Columns: []row.Column{{Type: c.typ(s.term)}}}
 		return s
 	}
 	from := c.q.terms[s.term].source
@@ -41,8 +40,9 @@ func (c *compiler) completed(s sample) sample {
 	return s
 }
 
-// readSamples implements [plans.InputSearch.Samples].
-func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads []plans.Sample, err error) {
+// Samples returns the reads of the sources of the inputs, for the key of a record.
+func (search *InputSearch) Samples(key, actor json.RawMessage) (reads []Sample, err error) {
+	q := search.q
 	in, err := q.Input(key, actor)
 	if err != nil {
 		return nil, err
@@ -51,10 +51,10 @@ func (q *Query) readSamples(samples []sample, key, actor json.RawMessage) (reads
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range samples {
+	for _, s := range search.samples {
 		w := newWriter(b.Guarded())
 		w.sample(s)
-		reads = append(reads, plans.Sample{SQL: w.String(), Args: w.args, Result: s.result, Column: s.position, PolicyOf: s.policyOf})
+		reads = append(reads, Sample{SQL: w.String(), Args: w.args, Result: s.result, Column: s.position, PolicyOf: s.policyOf})
 	}
 	return reads, nil
 }
@@ -85,7 +85,7 @@ func (w *writer) sample(s sample) {
 	}
 	w.text(" WHERE ")
 	if w.q.isAboutIncluded() {
-		w.parentsOfRecord(w.q.withoutInputs(w.q.where), plans.MaxParents)
+		w.parentsOfRecord(w.q.withoutInputs(w.q.where), MaxParents)
 		w.text(" AND ")
 	} else {
 		conditions = slices.Insert(conditions, 0, w.q.where)

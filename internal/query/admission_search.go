@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query/candidates"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -28,7 +27,7 @@ type sampler struct {
 }
 
 // planSearch is called while the parameters still say whether they are optional.
-func (c *compiler) planSearch(where *node) *plans.InputSearch {
+func (c *compiler) planSearch(where *node) *InputSearch {
 	isKept := func(p param) bool { return isClientInput(p.name) && c.admission.keeps(p.name) }
 	s := &sampler{compiler: c, onlySecrets: !slices.ContainsFunc(c.q.params, isKept)}
 	c.admission.constrained = c.constrainedInputs(where, c.needsNoSecret)
@@ -47,11 +46,7 @@ func (c *compiler) planSearch(where *node) *plans.InputSearch {
 		s.inputs = append(s.inputs, in)
 	}
 	s.visit(where, nil, true)
-	q, samples := c.q, s.samples
-	return &plans.InputSearch{
-		Inputs:  s.inputs,
-		Samples: func(key, actor json.RawMessage) ([]plans.Sample, error) { return q.readSamples(samples, key, actor) },
-	}
+	return &InputSearch{Inputs: s.inputs, q: c.q, samples: s.samples}
 }
 
 // literalsComparedWith returns, as JSON, the literals of tests such as $view = 'all'.

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A query finds its rows by its inputs. Without them, the subquery of
@@ -36,7 +35,7 @@ func (w *writer) listedKeys() *node {
 	var tests []*node
 	hasSeveral := false
 	for _, n := range conjuncts(w.q.where) {
-		if strings.HasPrefix(n.arg.param, plans.KeysParam) && !w.q.dialect().ArrayParams {
+		if strings.HasPrefix(n.arg.param, KeysParam) && !w.q.dialect().ArrayParams {
 			values, _, _ := w.in.list(n.arg) // Bind has checked it.
 			hasSeveral = hasSeveral || len(values) > 1
 			tests = append(tests, n)

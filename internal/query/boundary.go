@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A comparison of a column with the clock keeps its value for a row until the clock reaches or
@@ -75,12 +74,11 @@ func (c *compiler) noteClock(n *node) {
 }
 
 // clockPlan returns what the engine is told about the clock, which it creates on first use.
-func (q *Query) clockPlan() *plans.Clock {
-	plan := plans.Of(q)
-	if plan.Clock == nil {
-		plan.Clock = &plans.Clock{OfInnerRows: q.innerBoundary, OfOwnRows: q.ownBoundary}
+func (q *Query) clockPlan() *Clock {
+	if q.Clock == nil {
+		q.Clock = &Clock{rules: &q.clocks}
 	}
-	return plan.Clock
+	return q.Clock
 }
 
 // enclosingEntities names the entities whose rules lead to the present text.
@@ -161,7 +159,7 @@ const horizon = 100 * 365 * 24 * time.Hour
 //
 // The lowest value that the clock has yet to reach or pass has that boundary. A binary search over
 // microseconds finds it, so that no format of the clock needs a parser.
-func (t *clockTest) next(rows iter.Seq[row.Row], after time.Time) plans.Boundary {
+func (t *clockTest) next(rows iter.Seq[row.Row], after time.Time) Boundary {
 	if t.reader != nil {
 		return t.nextInstant(rows, after)
 	}
@@ -172,7 +170,7 @@ func (t *clockTest) next(rows iter.Seq[row.Row], after time.Time) plans.Boundary
 	for r := range rows {
 		v := r[t.column]
 		if v.Kind() == row.Absent {
-			return plans.Boundary{Partial: true}
+			return Boundary{Partial: true}
 		}
 		if v.IsNull() {
 			continue
@@ -185,7 +183,7 @@ func (t *clockTest) next(rows iter.Seq[row.Row], after time.Time) plans.Boundary
 		}
 	}
 	if first.IsNull() {
-		return plans.Boundary{}
+		return Boundary{}
 	}
 	changesOnReaching = changesOnReaching || order > 0 && (t.op == opEq || t.op == opNe)
 	const step = 1 << 30 // Two searches of this many steps cover the horizon with a 32-bit int.
@@ -194,18 +192,17 @@ func (t *clockTest) next(rows iter.Seq[row.Row], after time.Time) plans.Boundary
 		return o < 0 || o == 0 && changesOnReaching
 	}
 	if !changed(horizon.Microseconds()) {
-		return plans.Boundary{}
+		return Boundary{}
 	}
 	coarse := int64(sort.Search(int(horizon.Microseconds()/step), func(i int) bool { return changed(int64(i+1) * step) })) * step
 	fine := sort.Search(step, func(i int) bool { return changed(coarse + int64(i)) })
-	return plans.Boundary{At: time.UnixMicro(after.UnixMicro() + coarse + int64(fine))}
+	return Boundary{At: time.UnixMicro(after.UnixMicro() + coarse + int64(fine))}
 }
 
-// innerBoundary implements [plans.Clock.OfInnerRows]. The sets may be nil.
-func (q *Query) innerBoundary(of any, after time.Time) plans.Boundary {
-	sets, _ := of.(*Sets)
-	first := plans.Boundary{Partial: q.clocks.partial}
-	for _, t := range q.clocks.tests {
+// OfInnerRows returns the first boundary after a time among the rows of sets, which may be nil.
+func (c *Clock) OfInnerRows(sets *Sets, after time.Time) Boundary {
+	first := Boundary{Partial: c.rules.partial}
+	for _, t := range c.rules.tests {
 		switch {
 		case t.source.index == 0 && !t.admits:
 		case sets == nil || sets.sets[t.source.index] == nil:
@@ -217,9 +214,9 @@ func (q *Query) innerBoundary(of any, after time.Time) plans.Boundary {
 	return first
 }
 
-// ownBoundary implements [plans.Clock.OfOwnRows].
-func (q *Query) ownBoundary(rows iter.Seq[row.Row], after time.Time) (first plans.Boundary) {
-	for _, t := range q.clocks.tests {
+// OfOwnRows returns the first boundary after a time among rows of the query's own table.
+func (c *Clock) OfOwnRows(rows iter.Seq[row.Row], after time.Time) (first Boundary) {
+	for _, t := range c.rules.tests {
 		if t.source.index == 0 {
 			first = first.Or(t.next(rows, after))
 		}
@@ -234,12 +231,12 @@ func (c *compiler) watchPendingRows() {
 	q, own := c.q, c.q.sources[0]
 	admitting := slices.DeleteFunc(slices.Clone(q.clocks.tests), func(t *clockTest) bool { return t.source != own || !t.admits })
 	watched := slices.ContainsFunc(q.watches, func(w *Watch) bool { return w.source == own })
-	if len(admitting) == 0 || watched || c.nested != nil || q.Definition.Every > 0 || c.security().Role != "" {
+	if len(admitting) == 0 || watched || c.nested != nil || q.Definition.Every > 0 || c.catalog.Role != "" {
 		return
 	}
 	w, _ := q.watch(own, implied(q.where, nil))
 	inner, pending := w.Query, &node{op: opOr}
-	plans.Of(inner).Implies = nil // Its rows depend on the time of the read.
+	inner.Timeless = false // Its rows depend on the time of the read.
 	for _, t := range admitting {
 		notPassed := *t
 		notPassed.op = opGe

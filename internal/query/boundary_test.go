@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 func TestFirstBoundaryOfARule(t *testing.T) {
@@ -61,7 +60,7 @@ func TestFirstBoundaryOfARule(t *testing.T) {
 		for _, v := range tc.values {
 			rows = append(rows, row.Row{row.IntValue(1), v})
 		}
-		clock, got := plans.Of(q).Clock, never
+		clock, got := q.Clock, never
 		if first := clock.OfOwnRows(slices.Values(rows), now); !first.At.IsZero() {
 			got = first.At.Sub(now)
 		}

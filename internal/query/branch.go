@@ -5,23 +5,33 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
-// branchOf implements [plans.Query.Branch].
-func branchOf(bound any, limit int) (_ plans.Branch, ok bool) {
-	b := bound.(*Bound)
+// Branch is the read for one input, as a part of a UNION ALL.
+type Branch struct {
+	// Rows is the statement without its first word SELECT, and without its limit.
+	Rows string
+	Args []any
+	// Limit is the number of rows. Zero means all.
+	Limit int
+	// Order has the keys that sort the rows of one input in the union, each after a comma.
+	Order string
+}
+
+// Branch returns the read of at most limit rows. ok is false unless the database reads batches by
+// UNION ALL, and separate statements would be worse.
+func (b *Bound) Branch(limit int) (_ Branch, ok bool) {
 	q := b.Query
-	if !q.dialect().UnionBatches || q.sortsByTerm(q.order) {
-		return plans.Branch{}, false
+	if !q.inUnions || !q.dialect().UnionBatches || q.sortsByTerm(q.order) {
+		return Branch{}, false
 	}
 	w := newWriter(b)
 	w.branch = true
 	w.read(Read{Limit: limit})
 	if len(w.args) == 0 {
-		return plans.Branch{}, false
+		return Branch{}, false
 	}
-	branch := plans.Branch{Rows: w.String(), Args: w.args, Limit: cmp.Or(limit, q.Definition.Limit)}
+	branch := Branch{Rows: w.String(), Args: w.args, Limit: cmp.Or(limit, q.Definition.Limit)}
 	w.Reset()
 	for _, k := range q.order {
 		w.text(", ")

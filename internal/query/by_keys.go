@@ -7,8 +7,9 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 )
 
-// byKeys implements [plans.Query.ByKeys].
-func (q *Query) byKeys(rows []row.Row, columns row.Mask) (sql string, args []any) {
+// ByKeys returns a statement for the present versions of some rows of the query's table, whatever
+// its predicate says. It selects NULL for all columns but the given ones and the key.
+func (q *Query) ByKeys(rows []row.Row, columns row.Mask) (sql string, args []any) {
 	t := q.Table
 	for _, k := range t.Key {
 		columns = columns.With(k)

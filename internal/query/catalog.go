@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -26,8 +25,7 @@ type Catalog struct {
 	// ForeignKeys returns those that a table declares. Nil means that none has any.
 	ForeignKeys func(row.Name) ([]sqlinfo.ForeignKey, error)
 
-	//lint:ignore U1000 plans.Of reaches it through a promoted method.
-	catalogPlan
+	Environment
 }
 
 // Visibility says which rows and columns an entity shows.
@@ -57,7 +55,7 @@ func Restriction(rule string) string {
 // Narrow returns v with only the columns that a role has been granted. Nil grants all.
 func (v Visibility) Narrow(granted []string) Visibility {
 	v.Implicit = v.Implicit || v.Columns == nil && granted != nil
-	v.Columns = plans.Narrow(v.Columns, granted)
+	v.Columns = NarrowColumns(v.Columns, granted)
 	return v
 }
 
@@ -169,10 +167,10 @@ func (c *compiler) checkRoomForSource(pos int) {
 
 // rule compiles the call of a rule. It returns nil if the operand is none.
 func (c *compiler) rule(o syntax.Operand, not bool) *node {
-	if o.Calls(plans.Evaluated) {
+	if o.Calls(Evaluated) {
 		return c.evaluatedByDatabase(o)
 	}
-	if o.Calls(plans.Unread) {
+	if o.Calls(Unread) {
 		return c.unreadByRole(o)
 	}
 	if o.Calls(sameKeyCall) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // The rule of an included entity usually reads the actor, which would give each actor a result of
@@ -23,7 +22,7 @@ func (s splitter) checks() (checks []*Query) {
 		return l.checks()
 	}
 	// An order by an include would tell of the hidden rows, and no check follows the clock.
-	clock := plans.Of(s.whole).Clock
+	clock := s.whole.Clock
 	if len(s.whole.includeKeys) > 0 || s.whole.Definition.Every > 0 || clock != nil && clock.InIncludes {
 		return nil
 	}
@@ -57,7 +56,7 @@ func (s splitter) checkOf(n *Nested) *Query {
 	}
 	// Rows that belong to a protected parent are mostly of the same tenant. Without a subquery, a
 	// rule rather picks the actor's own rows, such as one vote among many.
-	sameTenant := plans.Of(s.whole).Restricted && len(check.InnerTables()) > 0
+	sameTenant := s.whole.Restricted && len(check.InnerTables()) > 0
 	// A rule that looks at the parent would have each viewer keep all parents that it may see.
 	readsParents := slices.Contains(check.InnerTables(), n.parent.Table)
 	if !n.joinsByKey() && (!sameTenant || readsParents) {
@@ -83,15 +82,14 @@ func (c *compiler) checkFor(n *Nested) *Query {
 
 // readChecked makes an include keep the columns that its check reads, and follow their changes.
 func (n *Nested) readChecked(check *Query) {
-	plan := plans.Of(n)
-	plan.Checked = row.Mask{}
-	plan.CheckedByLinks = len(plan.Comparable) == len(n.Links)
+	n.Checked = row.Mask{}
+	n.CheckedByLinks = len(n.Comparable) == len(n.Links)
 	for i, column := range n.Query.Table.Columns {
 		if !check.Filter.Has(i) {
 			continue
 		}
-		plan.Checked = plan.Checked.With(i)
-		plan.CheckedByLinks = plan.CheckedByLinks && linksColumn(n.Links, i) && equalMeansSame(column.Type.Collation)
+		n.Checked = n.Checked.With(i)
+		n.CheckedByLinks = n.CheckedByLinks && linksColumn(n.Links, i) && equalMeansSame(column.Type.Collation)
 		n.Query.Reads = n.Query.Reads.With(i)
 		n.Query.Filter = n.Query.Filter.With(i)
 	}

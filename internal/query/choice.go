@@ -2,26 +2,24 @@ package query
 
 import (
 	"slices"
-
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
-// This file plans a list whose own rule has proofs: see [plans.Choice]. The rule stays in the
+// This file plans a list whose own rule has proofs: see [Choice]. The rule stays in the
 // list's statement, so the plan only has to say which changes concern which lists.
 
 // choice attaches the proofs to the query that has the list's includes.
-func (p *proofPlan) choice(c *compiler, includes *Query) (_ *plans.Choice[Query], err error) {
+func (p *proofPlan) choice(c *compiler, includes *Query) (_ *Choice, err error) {
 	defer catch(&err)
-	made := p.attach(c, proofSite{root: includes, parent: includes, rule: plans.OwnRule})
+	made := p.attach(c, proofSite{root: includes, parent: includes, rule: OwnRule})
 	rows, facts := p.own.sources[0], implied(p.own.where, nil)
 	common := p.own.commonTests(rows, facts)
 
 	routing := *p.own
 	routing.watches = slices.Clone(p.own.watches)
-	grants := map[*proofSource]*plans.Grant[Nested]{}
+	grants := map[*proofSource]*Grant{}
 	for _, s := range slices.Backward(p.proofs) { // Each table narrows the one that leads to it.
 		byOwnRows, _ := p.own.watch(s.source, p.facts[s.source])
-		grants[s] = &plans.Grant[Nested]{
+		grants[s] = &Grant{
 			Negated:    p.negated[s.source],
 			Referenced: c.owned(p.parentOf(s).table, reversed(s.links), s.table),
 			Probe:      p.probe(s, common),
@@ -29,7 +27,7 @@ func (p *proofPlan) choice(c *compiler, includes *Query) (_ *plans.Choice[Query]
 			Selective:  byOwnRows.Selective,
 			Narrowed:   byOwnRows.isNarrowed(),
 		}
-		plans.Of(made[s]).Proof.Grant = grants[s]
+		made[s].Proof.Grant = grants[s]
 		w, _ := routing.watch(s.source, p.facts[s.source])
 		routing.watches = append(routing.watches, w)
 	}
@@ -41,7 +39,7 @@ func (p *proofPlan) choice(c *compiler, includes *Query) (_ *plans.Choice[Query]
 		grant.SameAnchors = s.parent == nil && every(anchors, s.determines)
 	}
 	filter := p.own.selection(rows, common)
-	return &plans.Choice[Query]{Own: p.own, Routing: &routing, Filter: filter, Narrowed: p.own.route.isNarrowed()}, nil
+	return &Choice{Own: p.own, Routing: &routing, Filter: filter, Narrowed: p.own.route.isNarrowed()}, nil
 }
 
 func (p *proofPlan) parentOf(s *proofSource) *source {
@@ -65,7 +63,7 @@ func (s *proofSource) determines(other *proofSource) bool {
 
 // anchors returns the fewest proofs that find the lists of a new row as well as all of them do. It
 // prefers those that the actor narrows. There are none if the row's own columns name its lists.
-func (p *proofPlan) anchors(routing *Query, grants map[*proofSource]*plans.Grant[Nested]) []*proofSource {
+func (p *proofPlan) anchors(routing *Query, grants map[*proofSource]*Grant) []*proofSource {
 	byColumns := p.own.route
 	isPinned := func(column int) bool { return pinned(byColumns.Query.where, column, true) }
 	if byColumns.namesActor() || every(p.own.Table.Key, isPinned) {
@@ -106,7 +104,7 @@ func (q *Query) branchesThrough(proofs []*proofSource) (branches int) {
 	return branches
 }
 
-// probe returns [plans.Grant.Probe]. It follows the links back from a row of the proof's table. For
+// probe returns [Grant.Probe]. It follows the links back from a row of the proof's table. For
 // a channel above reactions, its condition is
 //
 //	message_id IN (SELECT id FROM message WHERE channel_id = $parent.id)
@@ -143,6 +141,6 @@ func (p *proofPlan) probe(s *proofSource, common []*node) *Nested {
 		Definition: Definition{Name: list.Definition.Name}, Table: list.Table, Reads: list.Reads, sparse: true,
 		where: conjunction(append(tests, common...)), order: order, terms: terms, sources: list.sources,
 	}
-	plans.Of(n.Query).Branch = branchOf
+	n.Query.inUnions = true
 	return n
 }

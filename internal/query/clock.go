@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -25,7 +24,7 @@ type clock struct {
 func (c *compiler) clock(now, column syntax.Operand) syntax.Operand {
 	col := *c.q.terms[column.Term].Column
 	k := clock{format: "$" + now.Text, typ: wide(col.Type), denies: c.denies}
-	plans.Of(c.q).ReadsClock = true
+	c.q.ReadsClock = true
 	if now.Shift != nil {
 		k.shift = *now.Shift
 	}

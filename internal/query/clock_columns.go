@@ -3,14 +3,13 @@ package query
 import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
-// reportClockColumns calls [plans.Catalog.ComparesClock] for each stored column whose values a term
+// reportClockColumns calls [Environment.ComparesClock] for each stored column whose values a term
 // passes on unchanged. The caller describes the clock's side of the comparison. Casts and the like
 // are left out, because the stored value is not what they compare.
 func (c *compiler) reportClockColumns(col int, compared timeformat.Comparison) {
-	report := plans.Of(&c.catalog).ComparesClock
+	report := c.catalog.ComparesClock
 	if report == nil {
 		return
 	}

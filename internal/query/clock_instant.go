@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // compareInstant orders a stored instant and the clock. What a write would store as $now equals
@@ -20,18 +19,18 @@ func (k clock) compareInstant(millis float64, at time.Time) int {
 }
 
 // nextInstant is [clockTest.next] for values that are read as instants.
-func (t *clockTest) nextInstant(rows iter.Seq[row.Row], after time.Time) (first plans.Boundary) {
+func (t *clockTest) nextInstant(rows iter.Seq[row.Row], after time.Time) (first Boundary) {
 	now := t.shifted(after)
 	earliest, latest := float64(now.Add(-t.reader.Precision).UnixMilli()), float64(now.Add(horizon).UnixMilli())
 	note := func(change time.Time) {
 		if change.After(now) {
-			first = first.Or(plans.Boundary{At: after.Round(0).Add(change.Sub(now))})
+			first = first.Or(Boundary{At: after.Round(0).Add(change.Sub(now))})
 		}
 	}
 	for r := range rows {
 		v := r[t.column]
 		if v.Kind() == row.Absent {
-			return plans.Boundary{Partial: true}
+			return Boundary{Partial: true}
 		}
 		millis, readable := t.reader.Instant(v)
 		if !readable && !v.IsNull() {

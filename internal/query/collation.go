@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // MySQL takes 'bob' for 'Bob' and 'bób', and so does the application's SQL. A test of text is
@@ -92,7 +91,7 @@ func (c *compiler) foldingOf(term int) row.Folding {
 
 // inAnyRule reports whether the current text is an access rule, a named rule or a requirement.
 func (c *compiler) inAnyRule() bool {
-	return c.inAccessRule() || c.scope.args != nil || c.q.Table.Name == plans.NoTable
+	return c.inAccessRule() || c.scope.args != nil || c.q.Table.Name == NoTable
 }
 
 // guardsAccess reports whether a leaf is in a rule, or reads the actor or a hidden column.

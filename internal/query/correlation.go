@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // PostgreSQL cannot join a subquery that stands in an OR. It either runs it for each row, or runs
@@ -21,7 +20,7 @@ import (
 // keepCorrelated marks those subqueries of a list.
 func (c *compiler) keepCorrelated() {
 	q := c.q
-	indexesOf := plans.Of(&c.catalog).Indexes
+	indexesOf := c.catalog.Indexes
 	if indexesOf == nil || c.nested != nil {
 		return
 	}

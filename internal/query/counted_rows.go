@@ -5,17 +5,24 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/tally"
 )
 
-// countedRows implements the CountedRows of [plans.Query].
-func (s splitter) countedRows() *plans.CountedRows[Query] {
+// CountedRows describes what the count(*) of a query with values counts.
+type CountedRows struct {
+	// Rows selects those rows. It is never run.
+	Rows *Query
+	// Group has the columns that name a group, and Counts the names of the values.
+	Group, Counts []string
+}
+
+// countedRows compiles the result of [Query.CountedRows].
+func (s splitter) countedRows() *CountedRows {
 	a := s.whole.Aggregation()
 	if a == nil || s.def.Entity == "" {
 		return nil
 	}
-	counted := &plans.CountedRows[Query]{}
+	counted := &CountedRows{}
 	for i, name := range slices.Sorted(maps.Keys(s.def.Values)) {
 		if a.Plan.Aggregates[i].Function == tally.CountRows {
 			counted.Counts = append(counted.Counts, name)

@@ -14,7 +14,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 var (
@@ -108,14 +107,17 @@ type Definition struct {
 	// sets it from the guard of the query.
 	NeedsRules bool
 
+	// GuardInputs are the inputs that the query's guard reads. Nil means that they are unknown.
+	GuardInputs []string
+	// GuardIsPublic means that the guard admits everyone.
+	GuardIsPublic bool
+	// Generated means that Tidewire has put the definition together from declared conditions. The
+	// limits are for each of those, and not for their sum.
+	Generated bool
+
 	window  Window
 	excerpt *excerpt
-
-	//lint:ignore U1000 Other packages reach it through a promoted method.
-	guardFacts
 }
-
-type guardFacts = plans.Attachment[plans.Guard]
 
 // Param declares a parameter.
 type Param struct {
@@ -211,13 +213,16 @@ type Query struct {
 	allNested     []*Nested
 	total         *Nested // statements select its count or sum
 
-	//lint:ignore U1000 plans.Of reaches it through a promoted method.
-	queryPlan
+	origin    *origin
+	access    []*node // the conditions that say which rows the actor sees
+	screening *node   // the condition of [Bound.Candidates], or nil
+	compiled  bool    // by [compiler.compile], and not put together from parts of another query
+	inUnions  bool    // its reads can be a [Branch]
+
+	Facts
 
 	unlisted []string
 }
-
-type queryPlan = plans.Attachment[plans.Query[Query]]
 
 // Compile checks a definition against its table. It refuses a wrong definition with an error that
 // wraps [ErrDefinition]. A correct definition that cannot be matched in memory gets the class
@@ -251,20 +256,15 @@ func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, err
 		def.Every = assumedEvery
 		return CompileWith(def, table, catalog)
 	}
-	if plans.Of(q).ClockLiteral != "" {
+	if q.ClockLiteral != "" {
 		q.Definition.Every = assumedEvery
 	}
 	parts := splitter{whole: q, def: def, table: table, catalog: catalog}
-	plans.Of(q).Split = parts.split
-	plans.Of(q).Prove = parts.prove
-	plans.Of(q).Search = q.planSearch()
+	q.Search = q.planSearch()
 	q.lender = newIncludeLender(parts)
-	parts.catalog = replaying
-	plans.Of(q).Cost = parts.cost
-	plans.Of(q).Choices = parts.choices
-	plans.Of(q).MarkedPredicate = q.markedPredicate
+	q.origin = &origin{parts: parts, replaying: replaying}
 	if len(def.Values) > 0 {
-		plans.Of(q).CountedRows = sync.OnceValue(parts.countedRows)
+		q.origin.countedRows = sync.OnceValue(q.origin.offline().countedRows)
 	}
 	return q, nil
 }
@@ -272,9 +272,7 @@ func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, err
 func (c *compiler) compile() error {
 	q := c.q
 	def, t := &q.Definition, q.Table
-	plans.Of(q).Sources = q.storedSources
-	plans.Of(q).RuleInputs = q.ruleInputs
-	plans.Of(q).Allows = func(sets any, r row.Row) bool { return sets.(*Sets).allows(r) }
+	q.compiled = true
 	switch {
 	case def.Name == "" || len(def.Name) > 256:
 		return errors.New("a name has 1 to 256 bytes")
@@ -331,9 +329,9 @@ func (c *compiler) compile() error {
 		}
 		access = append(access, n)
 		if p.part != "by" {
-			plans.Of(q).Restricted = true
+			q.Restricted = true
 		}
-		if p.part != "by" || c.nested.inherited {
+		if p.part != "by" || c.nested.Inherited {
 			q.accessRules = append(q.accessRules, accessRule{q.sources[0], n})
 		}
 	}
@@ -342,15 +340,12 @@ func (c *compiler) compile() error {
 	}
 	q.guard(access, rest)
 	q.planScreening(access, rest)
-	plans.Of(q).RuleColumns = func() []int { return q.ownColumnsOf(access) }
-	plans.Of(q).GrantingTables = func() []plans.GrantingTable { return q.grantingTablesOf(access) }
+	q.access = access
 	q.where = conjunction(parts)
-	q.sparse = q.sparse || c.security().Sparse
-	if c.isOverTable() && plans.Of(q).AsRole() && !c.security().WholeRows {
+	q.sparse = q.sparse || c.catalog.Sparse
+	if c.isOverTable() && q.AsRole() && !c.catalog.WholeRows {
 		q.sparse = true // The role may lack the other columns.
 	}
-	plans.Of(q).Uses = q.uses
-	plans.Of(q).Excludes = q.excludes
 	if err := c.includes(def.Include); err != nil {
 		return err
 	}
@@ -386,7 +381,7 @@ func (c *compiler) compile() error {
 		c.keepCorrelated()
 	}
 	stopsEarly := def.Limit > 0 || c.nested != nil && c.nested.Aggregate()
-	plans.Of(q).Unprepared = stopsEarly && !q.isKeyed()
+	q.Unprepared = stopsEarly && !q.isKeyed()
 	c.watchPendingRows()
 	onlyTimed := c.timed > 0 && c.timed == len(c.inexact) && q.Class != Rerun
 	if onlyTimed && def.Every == 0 && c.nested == nil {

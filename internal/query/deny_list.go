@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -39,7 +38,7 @@ type denyList struct {
 
 // inNamedSet compiles IN SET.
 func (c *compiler) inNamedSet(t syntax.Test, not bool) *node {
-	isRequire := c.q.Table.Name == plans.NoTable
+	isRequire := c.q.Table.Name == NoTable
 	if !not || c.negations != c.negationsAroundRule || !c.inAccessRule() && !isRequire {
 		return c.testSet(t, not, nil)
 	}
@@ -70,8 +69,8 @@ func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node 
 		return rule
 	}
 	if r.entity != "" && rule.op != opConst {
-		whole := plans.Of(cmp.Or(s.root, s.q))
-		whole.FilteredDenyLists = append(whole.FilteredDenyLists, plans.FilteredDenyList{Set: s.spec.Name, Entity: r.entity})
+		whole := cmp.Or(s.root, s.q)
+		whole.FilteredDenyLists = append(whole.FilteredDenyLists, FilteredDenyList{Set: s.spec.Name, Entity: r.entity})
 	}
 	if !r.handWritten {
 		return rule

@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // derived is a SELECT in the place of a table: that of sql, of an aggregate or of a set.
@@ -67,13 +66,13 @@ func (c *compiler) compileDerived() (err error) {
 	q.addSource(q.Table).derived = from
 	q.sources = append(q.sources, inner.q.sources[1:]...)
 	q.params, q.tests, q.watches, q.audited = inner.q.params, inner.q.tests, inner.q.watches, inner.q.audited
-	plans.Of(q).ClockLiteral = plans.Of(inner.q).ClockLiteral
-	plans.Of(q).FilteredDenyLists = plans.Of(inner.q).FilteredDenyLists
-	plans.Of(q).Clock = plans.Of(inner.q).Clock
-	plans.Of(q).WholeAsRole = plans.Of(inner.q).WholeAsRole
-	plans.Of(q).Pins = plans.Of(inner.q).Pins
-	plans.Of(q).Missed = plans.Of(inner.q).Missed
-	plans.Of(q).Unprepared = true
+	q.ClockLiteral = inner.q.ClockLiteral
+	q.FilteredDenyLists = inner.q.FilteredDenyLists
+	q.Clock = inner.q.Clock
+	q.WholeAsRole = inner.q.WholeAsRole
+	q.Pins = inner.q.Pins
+	q.Missed = inner.q.Missed
+	q.Unprepared = true
 	q.where, def.Columns = conjunction(nil), nil
 	if err := c.project(); err != nil {
 		return err

@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/tally"
 )
 
@@ -52,7 +51,7 @@ func (q *Query) planCounted() {
 		counters.WriteString(", " + aggregateSQL(a.source, counter) + " AS " + sqltext.Quote(name))
 	}
 	a.Counted = &Query{Definition: q.Definition, Table: table, where: q.where, order: q.order}
-	plans.Of(a.Counted).Unprepared = true
+	a.Counted.Unprepared = true
 	// The first fragment is the select list.
 	a.Counted.addSource(table).derived = &derived{owner: from.owner, sql: slices.Insert(slices.Clone(from.sql), 1, any(counters.String()))}
 }

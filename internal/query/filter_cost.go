@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/offered"
 )
 
 // This file lists what clients may filter and sort a query by, and finds the choices that are
@@ -30,8 +29,8 @@ import (
 //     query that is compiled with a window is a form.
 //   - A [splitter] has what it takes to compile the query again.
 
-// offeredSort describes a name of [Definition.Sort] to clients, by its ascending order.
-type offeredSort struct {
+// OfferedSort describes a name of [Definition.Sort] to clients, by its ascending order.
+type OfferedSort struct {
 	*Ordering
 	NullsLast bool `json:"nullsLast,omitempty"`
 	// Following takes the place of Keys if the primary key follows the last direction of a sort.
@@ -45,29 +44,37 @@ func (q *Query) orderFor(by sortColumn, descending bool) []row.OrderKey {
 	return totalOrder(q.Table, []row.OrderKey{key})
 }
 
-// choices returns the offer, as the generator of types and doctor need it.
-func (s splitter) choices() offered.Choices {
-	q := s.whole
-	sorts := map[string]any{}
+// Sorts returns the description of each name that clients may sort by.
+func (q *Query) Sorts() map[string]OfferedSort {
+	sorts := map[string]OfferedSort{}
 	for name, by := range q.offer.sort {
-		sort := offeredSort{Ordering: q.ordering(q.orderFor(by, false)), NullsLast: by.nullsLast}
+		sort := OfferedSort{Ordering: q.ordering(q.orderFor(by, false)), NullsLast: by.nullsLast}
 		if q.dialect().NoIncrementalSort {
 			sort.Following = sort.Keys
 			sort.Keys = []OrderingKey{}
 		}
 		sorts[name] = sort
 	}
-	return offered.Choices{Columns: q.filterColumns(), Sorts: sorts, Rereads: s.rereadChoices}
+	return sorts
 }
 
-// filterColumns returns the offered columns of the query's table, and then those of its includes.
-func (q *Query) filterColumns() (all []offered.Column) {
+// OfferedColumn is a column that a filter may test.
+type OfferedColumn struct {
+	row.Column
+	// Include names the include whose rows have it. It is empty for the query's own table.
+	Include string
+	// Described is what clients are told about its type.
+	Described PredicateColumn
+}
+
+// FilterColumns returns the offered columns of the query's table, and then those of its includes.
+func (q *Query) FilterColumns() (all []OfferedColumn) {
 	add := func(include string, f *filterable) {
 		for _, name := range slices.Sorted(maps.Keys(f.columns)) {
 			column := f.columns[name].Column
 			described := columnOf(column.Type)
 			described.Loose = f.columns[name].folding != row.FoldsNothing
-			all = append(all, offered.Column{Column: column, Include: include, Described: described})
+			all = append(all, OfferedColumn{Column: column, Include: include, Described: described})
 		}
 	}
 	if own := q.offer.filter; own != nil {
@@ -78,6 +85,10 @@ func (q *Query) filterColumns() (all []offered.Column) {
 	}
 	return all
 }
+
+// RereadChoices names the choices that make a result re-run, such as "sorting by title". It
+// compiles a form for each, but asks no database.
+func (q *Query) RereadChoices() []string { return q.origin.offline().rereadChoices() }
 
 // rereadChoices names the choices that make a result re-run. For a column it tries an equality, and
 // then either contains or a range, and names the first that is costly.
@@ -99,7 +110,7 @@ func (s splitter) rereadChoices() (choices []string) {
 		}
 		return rereads
 	}
-	for _, c := range q.filterColumns() {
+	for _, c := range q.FilterColumns() {
 		name := strings.TrimPrefix(c.Include+"."+c.Column.Name, ".")
 		test := func(choice, format string) bool { return try(choice+name, q.formTesting(c, format), c.Include != "") }
 		switch {
@@ -118,7 +129,7 @@ func (s splitter) rereadChoices() (choices []string) {
 }
 
 // formTesting returns the window of a filter that has one test, in the format of its operator.
-func (q *Query) formTesting(c offered.Column, format string) Window {
+func (q *Query) formTesting(c OfferedColumn, format string) Window {
 	value := "$" + filterPrefix + "v1"
 	if format == filterOperators["lt"] && (filterColumn{Column: c.Column}).holdsUntypedTimes() {
 		value = "$" + instantPrefix + "1"

@@ -3,8 +3,6 @@ package query
 import (
 	"slices"
 	"sync"
-
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A filter or a sort changes no include. So the forms of a declared query take its compiled
@@ -31,12 +29,12 @@ type liftedIncludes struct {
 // includes. Includes that read the clock or a withheld table also change their query, and so stay
 // with it.
 func newIncludeLender(s splitter) *includeLender {
-	def, plan := &s.def, plans.Of(s.whole)
+	def, whole := &s.def, s.whole
 	isDeclared := def.window == Window{} && def.excerpt == nil
 	if !isDeclared || len(def.Filter)+len(def.Sort) == 0 || len(def.Include) == 0 {
 		return nil
 	}
-	if plan.Clock != nil && plan.Clock.InIncludes || plan.ClockLiteral != "" || len(plan.Missed) > 0 {
+	if whole.Clock != nil && whole.Clock.InIncludes || whole.ClockLiteral != "" || len(whole.Missed) > 0 {
 		return nil
 	}
 	l := &includeLender{whole: s.whole, checks: sync.OnceValue(s.checks), privateChecks: sync.OnceValue(s.privateChecks)}
@@ -62,8 +60,8 @@ func (s splitter) lift(checks []*Query) *liftedIncludes {
 
 // lenderOf returns nil unless a catalog is that of a form which can take its includes.
 func lenderOf(catalog *Catalog) *includeLender {
-	if declared, isForm := plans.Of(catalog).Declared.(*Query); isForm {
-		return declared.lender
+	if catalog.Declared != nil {
+		return catalog.Declared.lender
 	}
 	return nil
 }
@@ -100,7 +98,7 @@ func (c *compiler) borrowIncludes() bool {
 		for _, column := range n.Parent {
 			q.Reads = q.Reads.With(column)
 		}
-		for _, name := range plans.Of(n).Params {
+		for _, name := range n.Params {
 			c.noteRead(name)
 		}
 	}
@@ -111,6 +109,6 @@ func (c *compiler) borrowIncludes() bool {
 func (lent *liftedIncludes) borrowProofs(q *Query) (ownChecks []*Query) {
 	q.Nested = slices.Clone(lent.of.Nested)
 	q.allNested = slices.Clone(lent.of.allNested)
-	plans.Of(q).HasProofs = plans.Of(lent.of).HasProofs
+	q.HasProofs = lent.of.HasProofs
 	return lent.ownChecks
 }

@@ -78,7 +78,7 @@ func (c *compiler) planOffer(rows *row.Table, shown []string) (err error) {
 	if len(def.Filter) > 0 {
 		c.q.offer.filter = &filterable{}
 	}
-	served := c.security().Served
+	served := c.catalog.Served
 	isStrict := served == nil || !served.Load()
 	for _, name := range def.Filter {
 		if err := c.offerFilter(name, rows, shown); err != nil && isStrict {
@@ -189,7 +189,7 @@ func (c *compiler) offerSort(listed string) error {
 
 // isUngranted reports whether the actor's role may not select a column of an entity.
 func (c *compiler) isUngranted(entity, column string) bool {
-	granted, limited := c.security().Granted[entity]
+	granted, limited := c.catalog.Granted[entity]
 	return limited && !slices.Contains(granted, column)
 }
 

@@ -27,7 +27,7 @@ func (c *compiler) relatedRowsOf(n *Nested) *relatedRows {
 	inc := c.q.Definition.Include[n.Name]
 	m := throughSyntax.FindStringSubmatch(inc.Through)
 	if m == nil {
-		return &relatedRows{before: "EXISTS (SELECT 1 " + c.relatedFrom(n), after: ")", inherited: n.inherited}
+		return &relatedRows{before: "EXISTS (SELECT 1 " + c.relatedFrom(n), after: ")", inherited: n.Inherited}
 	}
 	parent, related := tableColumn{c.q.Table, n.junctionLink.Parent}, tableColumn{n.Query.Table, n.junctionLink.Child}
 	toParent := c.equalJoin(n.junctionParent, parent, "j."+m[2], "parent."+sqltext.Quote(parent.column().Name))

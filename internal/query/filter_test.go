@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/offered"
 )
 
 // issuesWithFilter returns a definition that offers most columns, with its table and catalog.
@@ -193,7 +192,7 @@ func TestChoicesThatNeedTheDatabaseAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := "[contains on state contains on title contains on labels.name sorting by count sorting by title]"
-	if got := fmt.Sprint(offered.By(q).Rereads()); got != want {
+	if got := fmt.Sprint(q.RereadChoices()); got != want {
 		t.Errorf("Rereads = %s, want %s", got, want)
 	}
 }

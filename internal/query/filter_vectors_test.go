@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/offered"
 )
 
 // filterVectors is spec/vectors/filter.json. The browser package runs the same cases on what
@@ -120,12 +119,12 @@ func TestFiltersAndSortsOfTheSharedVectors(t *testing.T) {
 			t.Fatal(err)
 		}
 		template := filterTemplate{Filter: map[string]query.PredicateColumn{}}
-		sorts, _ := json.Marshal(offered.By(q).Sorts)
+		sorts, _ := json.Marshal(q.Sorts())
 		if err := json.Unmarshal(sorts, &template.Sort); err != nil {
 			t.Fatal(err)
 		}
-		for _, c := range offered.By(q).Columns {
-			template.Filter[c.Column.Name] = c.Described.(query.PredicateColumn)
+		for _, c := range q.FilterColumns() {
+			template.Filter[c.Column.Name] = c.Described
 		}
 		if !reflect.DeepEqual(template, vectors.Templates[engine.String()]) {
 			described, _ := json.Marshal(template)

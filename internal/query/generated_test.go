@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A query that reaches a limit has an admission, although that adds to its conditions.
@@ -47,9 +46,9 @@ func TestLimitsDoNotApplyToGeneratedConditions(t *testing.T) {
 			t.Error(err)
 		}
 		def.Order = ""
-		plans.Of(&catalog).Admission = &plans.AdmissionRequest{Path: []string{"children"}, GuardReads: func(string) bool { return false }}
+		catalog.Admission = &query.AdmissionRequest{Path: []string{"children"}, GuardReads: func(string) bool { return false }}
 		for _, generated := range []bool{false, true} {
-			plans.Of(&def).Generated = generated
+			def.Generated = generated
 			if _, err := query.CompileWith(def, table, catalog); (err == nil) != generated {
 				t.Errorf("%s: with Generated = %v, the admission's error is %v", name, generated, err)
 			}

@@ -12,7 +12,7 @@ import (
 // consult private tables, and the keys that are only read to follow changes.
 
 func (c *compiler) reportsAccess() bool {
-	return c.security().Access != nil && !c.inAccessRule() && !c.inWatch
+	return c.catalog.Access != nil && !c.inAccessRule() && !c.inWatch
 }
 
 // reportTable reports a source that names a table. From then on its columns are reported too.
@@ -42,7 +42,7 @@ func (c *compiler) reportAccess(s *source, a sqlinfo.Access) {
 		a.Relation = s.table.Identity()
 		a.Table = a.Relation
 		a.Entity = s.entity
-		c.security().Access(a)
+		c.catalog.Access(a)
 	}
 }
 
@@ -63,7 +63,7 @@ func (s *statement) reportMentions(table row.Name) {
 	if !s.reportsAccess() {
 		return
 	}
-	report := s.security().Access
+	report := s.catalog.Access
 	leading := []row.Name{table}
 	for i := 0; i < len(leading); i++ {
 		for _, m := range s.info.Mentions {

@@ -7,11 +7,9 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/query/plans"
-	"github.com/tidewire/tidewire/internal/query/rulecost"
 )
 
-// This file finds the rules whose cost grows with the tenant: see package rulecost.
+// This file finds the rules whose cost grows with the tenant: see [RuleCost].
 
 // wideWatches returns the watches whose rows may grow with the tenant. The others have the actor's
 // own rows, or what the input and the shown rows lead to.
@@ -59,14 +57,14 @@ func isKey(t *row.Table, column int) bool { return len(t.Key) == 1 && t.Key[0] =
 // costSurvey collects the report for the form in which the engine reads a query.
 type costSurvey struct {
 	whole *Query
-	rulecost.Report
+	RuleCost
 }
 
-// cost implements [plans.Query.Cost].
-func (s splitter) cost() rulecost.Report {
+// cost returns the result of [Query.RuleCost].
+func (s splitter) cost() RuleCost {
 	survey := &costSurvey{whole: s.whole}
 	if s.whole.Role != "" || len(s.whole.sources) == 0 { // Memory keeps no rows of such rules.
-		return survey.Report
+		return survey.RuleCost
 	}
 	roots, includes := []*Query{s.whole}, s.whole
 	var checks []*Query
@@ -80,50 +78,50 @@ func (s splitter) cost() rulecost.Report {
 		}
 	}
 	for _, q := range roots {
-		survey.addWatches(q, s.def.Entity, rulecost.Unlinked)
+		survey.addWatches(q, s.def.Entity, CauseUnlinked)
 	}
 	for i, n := range includes.allNested {
-		switch plan := plans.Of(n); {
-		case plan.Proof != nil:
+		switch {
+		case n.Proof != nil:
 			survey.addProof(n, includes)
-		case plan.Checked != nil:
-			survey.addWatches(checks[i], n.Entity, rulecost.Unlinked)
+		case n.Checked != nil:
+			survey.addWatches(checks[i], n.Entity, CauseUnlinked)
 			survey.addOwnRows(checks[i], n.Entity)
-		case !plan.Decided:
-			survey.addWatches(n.all, n.Entity, rulecost.DatabaseOnly)
+		case !n.Decided:
+			survey.addWatches(n.all, n.Entity, CauseDatabaseOnly)
 		case s.checkOf(s.whole.allNested[i]) == nil && !n.joinsByKey():
-			survey.addWatches(n.all, n.Entity, rulecost.HidesMost)
+			survey.addWatches(n.all, n.Entity, CauseHidesMost)
 		default:
-			survey.addWatches(n.all, n.Entity, rulecost.Unlinked)
+			survey.addWatches(n.all, n.Entity, CauseUnlinked)
 		}
 	}
-	return survey.Report
+	return survey.RuleCost
 }
 
 // addWatches reports the wide tables of the rules in q. usual is the cause if there is no other.
-func (s *costSurvey) addWatches(q *Query, entity string, usual rulecost.Cause) {
+func (s *costSurvey) addWatches(q *Query, entity string, usual GrowthCause) {
 	wide := q.wideWatches()
 	for _, w := range wide {
 		if w.source.inRule && !w.Statement {
 			pinned := columnsWhere(w.source.table, func(column int) bool { return q.hasFewValues(w, column, wide) })
-			s.add(rulecost.Growth{Entity: entity, Table: w.source.table, Cause: s.causeOf(q, w, usual), Pinned: pinned})
+			s.add(Growth{Entity: entity, Table: w.source.table, Cause: s.causeOf(q, w, usual), Pinned: pinned})
 		}
 	}
 }
 
-func (s *costSurvey) causeOf(q *Query, w *Watch, usual rulecost.Cause) rulecost.Cause {
+func (s *costSurvey) causeOf(q *Query, w *Watch, usual GrowthCause) GrowthCause {
 	isSet := func(other *Watch) bool { return other.source.derived != nil }
 	switch {
 	case slices.ContainsFunc(q.watches, isSet):
-		return rulecost.NamedSet
+		return CauseNamedSet
 	case s.whole.Definition.Derived(): // Its terms describe the result, so fansOut cannot follow them.
-		return rulecost.Totals
+		return CauseTotals
 	case w.fansOut(q):
-		return rulecost.WideLink
-	case plans.Of(s.whole).Clock != nil || s.whole.Definition.Every > 0:
-		return rulecost.Clock
+		return CauseWideLink
+	case s.whole.Clock != nil || s.whole.Definition.Every > 0:
+		return CauseClock
 	case len(s.whole.includeKeys) > 0:
-		return rulecost.DatabaseOnly
+		return CauseDatabaseOnly
 	}
 	return usual
 }
@@ -156,8 +154,8 @@ func (s *costSurvey) addOwnRows(check *Query, entity string) {
 func ruleLabel(entity string) string { return strings.TrimSuffix("rule of "+entity, " of ") }
 
 func (s *costSurvey) addProof(n *Nested, root *Query) {
-	proof, entity := plans.Of(n).Proof, root.Definition.Entity
-	if proof.For != plans.OwnRule {
+	proof, entity := n.Proof, root.Definition.Entity
+	if proof.For != OwnRule {
 		entity = root.allNested[proof.For].Entity
 	}
 	rows := sqlinfo.Lookup{Table: n.Query.Table, For: ruleLabel(entity), Reads: n.Query.Reads}
@@ -170,14 +168,14 @@ func (s *costSurvey) addProof(n *Nested, root *Query) {
 			return n.Query.where.requires(func(test *node) bool { return isPin(test) && test.col == column })
 		})
 		linked := columnsWhere(n.Query.Table, func(column int) bool { return linksColumn(n.Links, column) })
-		s.add(rulecost.Growth{
-			Entity: entity, Table: n.Query.Table, Cause: rulecost.WideLink, Pinned: pinned, Parent: n.parent.Table, Linked: linked,
+		s.add(Growth{
+			Entity: entity, Table: n.Query.Table, Cause: CauseWideLink, Pinned: pinned, Parent: n.parent.Table, Linked: linked,
 		})
 	}
 }
 
 // add reports a table once for each rule and cause, with the columns that all those reads pin.
-func (s *costSurvey) add(g rulecost.Growth) {
+func (s *costSurvey) add(g Growth) {
 	for i, known := range s.Growing {
 		if known.Entity == g.Entity && known.Table == g.Table && known.Cause == g.Cause {
 			s.Growing[i].Pinned = slices.DeleteFunc(known.Pinned, func(column int) bool { return !slices.Contains(g.Pinned, column) })

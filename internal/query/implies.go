@@ -11,8 +11,9 @@ func timeless(where *node) bool {
 	return where.everyLeaf(func(n *node) bool { return n.exact && n.clock == nil && n.sub == nil })
 }
 
-// boundImplies is [plans.Query.Implies].
-func boundImplies(narrow, wide any) bool { return narrow.(*Bound).where.implies(wide.(*Bound).where) }
+// Implies reports whether all rows of b are known to be among those of wide. Both queries are over
+// one table, and [Facts.Timeless].
+func (b *Bound) Implies(wide *Bound) bool { return b.where.implies(wide.where) }
 
 // implies reports whether every row that meets b also meets other. Both are exact conditions over
 // one table. It compares their structure, so false only means that it found no proof. For example,

@@ -38,7 +38,7 @@ func TestImplicationsThatLoansNeed(t *testing.T) {
 		{"person = 1", "project = 1", false},
 		{"team LIKE 'a%'", "team LIKE 'b%'", false},
 	} {
-		if got := boundImplies(boundOf(t, c.narrow), boundOf(t, c.wide)); got != c.want {
+		if got := boundOf(t, c.narrow).Implies(boundOf(t, c.wide)); got != c.want {
 			t.Errorf("%s implies %s = %t, want %t", c.narrow, c.wide, got, c.want)
 		}
 	}
@@ -66,7 +66,7 @@ func TestNoRowContradictsAnImplication(t *testing.T) {
 	proven := 0
 	for _, narrow := range bounds {
 		for _, wide := range bounds {
-			if narrow == wide || !boundImplies(narrow, wide) {
+			if narrow == wide || !narrow.Implies(wide) {
 				continue
 			}
 			proven++

@@ -106,7 +106,7 @@ func (c *compiler) include(name string, inc Include) (n *Nested, err error) {
 	}
 	c.notePaddedReferences(n, table)
 	if c.inherits(n, entity.Visible, table) {
-		n.inherited = true
+		n.Inherited = true
 		def.EntityVisible = ""
 	}
 	check := c.checkFor(n)

@@ -116,7 +116,7 @@ func (c *compiler) compileOrderTerms() (err error) {
 		n := key.nested
 		related := e.(syntax.Test).Selects[0]
 		// An inherited rule is left out, because it would keep actors from sharing the result.
-		related.From[0].Inherited = n.inherited
+		related.From[0].Inherited = n.Inherited
 		n.markJunction(related.Where)
 		sub, _ := c.subquery(related, n.Kind != "count")
 		if n.Kind == "one" {

@@ -31,7 +31,7 @@ func (c *compiler) inherits(n *Nested, visible string, child *row.Table) bool {
 		return false
 	}
 	from := t.Selects[0].From[0]
-	ofParent := from.Name.Text == parentEntity || slices.Contains(c.security().Inner[from.Name.Text].AppliedBy, parentEntity)
+	ofParent := from.Name.Text == parentEntity || slices.Contains(c.catalog.Inner[from.Name.Text].AppliedBy, parentEntity)
 	if !from.Visible || from.Writable || from.On != nil || !ofParent {
 		return false
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -122,7 +121,7 @@ func (q *Query) Input(input, actor json.RawMessage) (Input, error) {
 }
 
 func (q *Query) canonical(input, actor json.RawMessage) (Input, error) {
-	capacities := plans.Of(q).Capacities
+	capacities := q.Capacities
 	if len(input) > MaxInput && len(capacities) == 0 {
 		return Input{}, fmt.Errorf("larger than %d bytes", MaxInput)
 	}
@@ -528,4 +527,28 @@ func (in values) list(a arg) ([]row.Value, bool, error) {
 		out = append(out, v)
 	}
 	return out, true, nil
+}
+
+// OnlyParams returns the canonical text of an input with the named parameters alone.
+func OnlyParams(input string, names []string) (string, error) {
+	if len(names) == 0 {
+		return "{}", nil
+	}
+	var all map[string]json.RawMessage
+	if err := json.Unmarshal([]byte(input), &all); err != nil {
+		return "", fmt.Errorf("query: reading an input: %w", err)
+	}
+	text := []byte{'{'}
+	for i, name := range names {
+		if all[name] == nil {
+			return "", fmt.Errorf("query: the input lacks parameter %s", name)
+		}
+		if i > 0 {
+			text = append(text, ',')
+		}
+		text = row.AppendJSON(text, row.Type{Kind: row.Text}, row.TextValue(name))
+		text = append(text, ':')
+		text = append(text, all[name]...)
+	}
+	return string(append(text, '}')), nil
 }

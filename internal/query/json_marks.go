@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// markedPredicate is [Query.Predicate] with the marks that let a client compare a result with
+// MarkedPredicate is [Query.Predicate] with the marks that let a client compare a result with
 // another query: the fields Rule, ID, Reads and Filter of [PredicateNode].
 //
 // declared is the query without a client's filter, or nil if that is unknown. Its subqueries come
 // first in the predicate, and their IDs are prefix followed by their position among them.
-func (q *Query) markedPredicate(declared *Query, prefix string) any {
+func (q *Query) MarkedPredicate(declared *Query, prefix string) *Predicate {
 	ofRule := q.entityRuleLeaves()
 	declaredSubqueries := 0
 	if declared != nil {

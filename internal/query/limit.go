@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -16,18 +15,18 @@ import (
 //   - A negation in visible is a deny list, whose hidden rows must count too.
 
 // limitOf returns what policies add to a read of a table, through an entity or, for "", directly.
-func (c *compiler) limitOf(table row.Name, entity string) plans.Limit {
-	ask := c.security().Limit
+func (c *compiler) limitOf(table row.Name, entity string) PolicyLimit {
+	ask := c.catalog.Limit
 	if ask == nil || c.entityRules > 0 || c.part == "entity" {
-		return plans.Limit{}
+		return PolicyLimit{}
 	}
-	limit := ask(plans.Read{Table: table, Entity: entity, DenyList: c.part == "visible" && c.negations > 0})
+	limit := ask(TableRead{Table: table, Entity: entity, DenyList: c.part == "visible" && c.negations > 0})
 	if limit.Unplanned {
 		c.fail(0, "the policies of %s have not been read", table)
 	}
 	if c.withholds(table) {
 		c.noteWithheldRead(table)
-		return plans.Limit{Condition: c.security().NoRows(), Columns: limit.Columns}
+		return PolicyLimit{Condition: c.catalog.NoRows(), Columns: limit.Columns}
 	}
 	return limit
 }
@@ -41,8 +40,8 @@ func (c *compiler) limitedEntity(name string) (Visibility, bool) {
 	return entity.limitedBy(c.limitOf(row.ParseName(c.q.Table.Engine, entity.From), name)), true
 }
 
-func (v Visibility) limitedBy(limit plans.Limit) Visibility {
-	v.Visible = plans.Both(v.Visible, limit.Condition)
+func (v Visibility) limitedBy(limit PolicyLimit) Visibility {
+	v.Visible = Both(v.Visible, limit.Condition)
 	return v.Narrow(limit.Columns)
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -122,7 +121,7 @@ func (l *linker) entity(name string) {
 }
 
 func (l *linker) writable(name string) {
-	if note := plans.Of(&l.catalog).Updates; note != nil {
+	if note := l.catalog.Updates; note != nil {
 		_, _ = note(name) // policies are not linked
 	}
 	for _, rule := range l.catalog.Entities[name].updateRules(name) {

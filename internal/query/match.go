@@ -11,7 +11,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query/like"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Truth is a value of three-valued logic. AND is the minimum and OR the maximum.
@@ -37,15 +36,12 @@ func truth(b bool) Truth {
 type Bound struct {
 	Query *Query
 	Input Input
+	// WriteTime is $now in the statements of a write. Nil means the present time.
+	WriteTime *time.Time
 
 	where   *bound
 	guarded bool // see [Bound.Guarded]
-
-	//lint:ignore U1000 plans.Of reaches it through a promoted method.
-	boundPlan
 }
-
-type boundPlan = plans.Attachment[plans.Bound]
 
 // bound is a node with its values.
 type bound struct {

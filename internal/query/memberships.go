@@ -3,20 +3,28 @@ package query
 import (
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/query/plans"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
-// grantingTablesOf describes the stored tables whose rows can make some conditions hold.
-func (q *Query) grantingTablesOf(conditions []*node) (tables []plans.GrantingTable) {
+// GrantingTable is one mention of a stored table in an access rule.
+type GrantingTable struct {
+	Table *row.Table
+	Reads row.Mask
+	// Key has the columns that are compared with the key of the query's table. It may be nil.
+	Key []int
+}
+
+// GrantingTables describes the stored tables whose rows can make the access rules hold.
+func (q *Query) GrantingTables() (tables []GrantingTable) {
 	o := &operands{q: q}
-	for _, n := range conditions {
+	for _, n := range q.access {
 		o.add(n)
 	}
 	for _, s := range q.sources[1:] {
 		if s.derived != nil || s.negated {
 			continue
 		}
-		granting := plans.GrantingTable{Table: s.table, Reads: s.reads}
+		granting := GrantingTable{Table: s.table, Reads: s.reads}
 		for _, key := range q.Table.Key {
 			granting.Key = append(granting.Key, o.columnEqualTo(key, s))
 		}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // parentPrefix begins the names of parameters that come from the parent row.
@@ -39,24 +38,20 @@ type Nested struct {
 	// says which refers to the other. The parent's column was taken.
 	Ambiguous bool
 
+	Upkeep
+
 	parent, all  *Query
 	junctionLink Link // the columns whose values the junction table of Through holds
 	// junctionParent and junctionRelated are the columns of that table which hold them.
 	junctionParent, junctionRelated tableColumn
 
-	inherited bool // the join takes the place of the entity's rule, which says no more
-	// junctionInherited is the same for the entity that Through names with VISIBLE.
+	// junctionInherited is [Upkeep.Inherited] for the entity that Through names with VISIBLE.
 	junctionInherited bool
 	// unpadded has the text keys of the parent that a char(n) refers to: see [Nested.joinedValue].
 	unpadded row.Mask
 	// padded has the char(n) columns of the parent that refer to a text key.
 	padded row.Mask
-
-	//lint:ignore U1000 plans.Of reaches it through a promoted method.
-	includePlan
 }
-
-type includePlan = plans.Attachment[plans.Include[Nested]]
 
 // Link is a column of the related table and the parent's column that it equals.
 type Link struct{ Child, Parent int }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A restricted result pays for revocations, of which an open table has none.
@@ -30,10 +29,10 @@ func TestRuleThatIsOnlyTrueRestrictsNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := plans.Of(q).Restricted; got != want {
+		if got := q.Restricted; got != want {
 			t.Errorf("%q restricts the query: %v, want %v", rule, got, want)
 		}
-		if got := plans.Of(q.AllNested()[0].Query).Restricted; got != want {
+		if got := q.AllNested()[0].Query.Restricted; got != want {
 			t.Errorf("%q restricts the include: %v, want %v", rule, got, want)
 		}
 	}

@@ -56,10 +56,10 @@ func (q *Query) scalarsOf(term int) (scalars []*subquery) {
 	return scalars
 }
 
-// ownColumnsOf returns the columns of the query's table that some conditions read.
-func (q *Query) ownColumnsOf(conditions []*node) []int {
+// RuleColumns returns the columns of the query's table that its access rules read.
+func (q *Query) RuleColumns() []int {
 	o := &operands{q: q}
-	for _, n := range conditions {
+	for _, n := range q.access {
 		o.add(n)
 	}
 	return slices.DeleteFunc(o.columns, func(term int) bool { return q.terms[term].source.index != 0 })

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -67,8 +66,8 @@ func (d Definition) In(w Window) Definition {
 	d.window = w
 	d.Order = cmp.Or(w.sort, d.Order)
 	if w.filter != "" {
-		d.Where = plans.Both(d.Where, w.filter)
-		plans.Of(&d).Generated = true // The declared conditions keep all of their bounds.
+		d.Where = Both(d.Where, w.filter)
+		d.Generated = true // The declared conditions keep all of their bounds.
 	}
 	return d
 }
@@ -123,7 +122,7 @@ func (c *compiler) paginate() (err error) {
 	if q.ranks(q.order) && def.Limit > def.Page.Max {
 		// Rows do not show their relevance, so no cursor can follow the largest window.
 		def.Limit = def.Page.Max
-		plans.Of(q).LastWindow = true
+		q.LastWindow = true
 	}
 	if def.window.cursor {
 		q.where = conjunction(append([]*node{q.where}, c.cursor()...))

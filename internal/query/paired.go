@@ -11,7 +11,7 @@ import (
 // each changed row and each parent would cost more than all else. So the condition is compiled once
 // more for a pair: the related row, followed by the columns of its parent.
 
-// paired returns [plans.Include.Paired].
+// paired returns [Upkeep.Paired].
 func (n *Nested) paired() *Nested {
 	where := n.pairedNode(n.Query.where)
 	if where == nil {
@@ -54,10 +54,11 @@ func (n *Nested) pairedNode(from *node) *node {
 	return &to
 }
 
-// pairImplies is [plans.Include.Implies]. The two conditions have the same form, so it is enough
-// that each comparison with the parent is at least as strict.
-func pairImplies(paired any, narrow, wide row.Row) bool {
-	b := paired.(*Bound)
+// ImpliesFor reports whether the related rows of one parent are known to be among those of another
+// with the same links. b binds [Upkeep.Paired] of an include that is [Upkeep.Derivable]. The two
+// conditions have the same form, so it is enough that each comparison with the parent is at least
+// as strict.
+func (b *Bound) ImpliesFor(narrow, wide row.Row) bool {
 	return b.where.stricterFor(len(b.Query.Table.Columns), narrow, wide)
 }
 

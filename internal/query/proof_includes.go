@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // This file turns the proofs of a rule into hidden includes. The store of includes then shares,
@@ -15,7 +14,7 @@ import (
 type proofSite struct {
 	root   *Query
 	parent *Query // the query of the rows that get the includes
-	rule   int    // see [plans.Proof.For]
+	rule   int    // see [Proof.For]
 	// through is nil if those rows are the decided ones. Otherwise they are their parents, and it
 	// has the links between the two.
 	through []Link
@@ -35,35 +34,33 @@ func (p *proofPlan) attach(c *compiler, site proofSite) map[*proofSource]*Nested
 			}
 		}
 		n := p.include(s.source, parent, links)
-		n.Query.Definition.Limit = cmp.Or(c.security().ProofRows, plans.MaxProofRows)
+		n.Query.Definition.Limit = cmp.Or(c.catalog.ProofRows, MaxProofRows)
 		n.Index = len(site.root.allNested)
-		plan := plans.Of(n)
-		plan.Proof = &plans.Proof[Nested]{For: site.rule, Source: s.index, Wide: p.isWide(s)}
-		plan.Owned = c.owned(s.table, links, parent.Table)
+		n.Proof = &Proof{For: site.rule, Source: s.index, Wide: p.isWide(s)}
+		n.Owned = c.owned(s.table, links, parent.Table)
 		site.root.allNested = append(site.root.allNested, n)
 		parent.Nested = append(parent.Nested, n)
 		made[s] = n
 	}
-	plans.Of(site.root).HasProofs = true
+	site.root.HasProofs = true
 	return made
 }
 
 // include returns an include of the rows of a source that links lead to.
 func (p *proofPlan) include(s *source, parent *Query, links []Link) *Nested {
 	n := &Nested{Name: s.table.Identity().Table, Kind: "many", Links: links, Exact: true, parent: parent}
-	plan := plans.Of(n)
 	common := p.own.commonTests(s, p.facts[s])
 	tests := slices.Clone(common)
 	for _, l := range links {
 		tests = append(tests, equalsParent(l.Child, s.table.Columns[l.Child].Type, parent.Table.Columns[l.Parent]))
 		n.Parent = append(n.Parent, l.Parent)
-		plan.Comparable = append(plan.Comparable, plans.Link(l))
+		n.Comparable = append(n.Comparable, l)
 	}
 	n.Parent = distinct(n.Parent)
 	n.Query = p.own.selection(s, tests)
-	plan.Decided = true
-	plan.ParentColumns = make([]row.Column, len(parent.Table.Columns))
-	plan.Unjoined = &Nested{Name: n.Name, parent: parent, all: p.own.selection(s, common)}
+	n.Decided = true
+	n.ParentColumns = make([]row.Column, len(parent.Table.Columns))
+	n.Unjoined = &Nested{Name: n.Name, parent: parent, all: p.own.selection(s, common)}
 	return n
 }
 
@@ -87,7 +84,7 @@ func (q *Query) selection(s *source, tests []*node) *Query {
 		where: where, dnf: disjunctiveForm(where), Filter: columnsOf(where, nil), Reads: s.reads,
 	}
 	rows.addSource(s.table)
-	plans.Of(rows).Negated = s.negated
+	rows.Negated = s.negated
 	for _, k := range s.table.Key {
 		rows.Reads = rows.Reads.With(k)
 	}
@@ -126,7 +123,7 @@ func (s splitter) proveChecks(q *Query) (own []*Query, err error) {
 		}
 		n := q.allNested[i]
 		site := proofSite{root: q, parent: n.Query, rule: i}
-		if plans.Of(n).CheckedByLinks && (n.Kind == "count" || n.Kind == "sum") {
+		if n.CheckedByLinks && (n.Kind == "count" || n.Kind == "sum") {
 			// A total may stand in place of its rows, so its parent gets the one proof of them all.
 			site.parent = n.parent
 			site.through = n.Links
@@ -137,8 +134,8 @@ func (s splitter) proveChecks(q *Query) (own []*Query, err error) {
 	return own, nil
 }
 
-// prove implements [plans.Query.Prove].
-func (s splitter) prove() *plans.Proved[Query] {
+// prove returns the result of [Query.Prove].
+func (s splitter) prove() *Proved {
 	whole := s.whole
 	if whole.Definition.Every > 0 || len(whole.InnerTables()) == 0 || len(whole.ActorParams()) == 0 {
 		return nil
@@ -158,7 +155,7 @@ func (s splitter) prove() *plans.Proved[Query] {
 	if includes == nil {
 		return nil
 	}
-	proved := &plans.Proved[Query]{Includes: includes}
+	proved := &Proved{Includes: includes}
 	var err error
 	proved.Checks, err = s.proveChecks(includes)
 	if err == nil && chosen != nil {
@@ -171,7 +168,7 @@ func (s splitter) prove() *plans.Proved[Query] {
 }
 
 // proveTotals is [splitter.prove] for the rows that a query with group or values counts.
-func (s splitter) proveTotals() *plans.Proved[Query] {
+func (s splitter) proveTotals() *Proved {
 	a := s.whole.Aggregation()
 	if a == nil {
 		return nil
@@ -197,7 +194,7 @@ func (s splitter) proveTotals() *plans.Proved[Query] {
 	if err != nil {
 		return nil
 	}
-	return &plans.Proved[Query]{Includes: includes, Choice: choice, Counts: true}
+	return &Proved{Includes: includes, Choice: choice, Counts: true}
 }
 
 // privateChecks returns the checks that pay in a result which actors do not share. The parents of

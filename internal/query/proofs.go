@@ -3,8 +3,6 @@ package query
 import (
 	"slices"
 	"strings"
-
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // The watches of a rule lead from the actor outward, and so reach all that the actor may see. For
@@ -45,7 +43,7 @@ func (q *Query) planProofs() *proofPlan {
 	collectFacts(q.where, nil, p.facts)
 	p.locate(q.where, false)
 	rest := slices.Clone(q.sources[1:])
-	if plans.Of(q).Clock != nil || !every(rest, p.isStored) {
+	if q.Clock != nil || !every(rest, p.isStored) {
 		return nil
 	}
 	for len(rest) > 0 {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // accessRule is the part of a predicate that says which rows of a source the actor may see.
@@ -42,8 +41,8 @@ func (s *Sets) RevokedSince(before *Sets) *Revocation {
 		owner = &Bound{Query: q.sources[0].derived.owner}
 	}
 	v := &Revocation{q: q, before: &Sets{bound: owner, sets: before.sets}, now: &Sets{bound: owner, sets: s.sets}, groups: map[row.Value]bool{}}
-	v.before.at = plans.Of(before).ReadAt
-	plans.Of(v.now).Evidence = plans.Of(s).Evidence
+	v.before.at = before.ReadAt
+	v.now.Evidence = s.Evidence
 	in, invalid := s.bound.Input.values()
 	for _, a := range owner.Query.accessRules {
 		where, err := in.bind(a.where)
@@ -52,7 +51,7 @@ func (s *Sets) RevokedSince(before *Sets) *Revocation {
 			break
 		}
 		// The sets do not show whether a proof has changed.
-		rule := boundRule{source: a.source, where: where, narrowed: plans.Of(s).Evidence != nil}
+		rule := boundRule{source: a.source, where: where, narrowed: s.Evidence != nil}
 		v.inspect(&rule, where, false)
 		if v.rules = append(v.rules, rule); q.Definition.Derived() {
 			v.findGroups(rule)
@@ -188,8 +187,21 @@ func (v *Revocation) Result(r row.Row) (instead row.Row, revoked bool) {
 	})
 }
 
-// ruleInputs implements [plans.Query.RuleInputs].
-func (q *Query) ruleInputs() []plans.RuleInput {
+// RuleInput is a table of which access rules read some columns.
+type RuleInput struct {
+	Table   *row.Table
+	Columns row.Mask
+	// Grants means that the deletion of a row may take away the access to others, and Denies that
+	// an insertion may.
+	Grants, Denies bool
+	// Included means that the rules are those of an include.
+	Included bool
+	// Subject means that the columns are those of the row that the query selects or aggregates.
+	Subject bool
+}
+
+// RuleInputs returns what the access rules in the query's own statement read.
+func (q *Query) RuleInputs() []RuleInput {
 	switch {
 	case q.Definition.SQL != "":
 		return q.ruleInputsFor(-1)
@@ -200,20 +212,20 @@ func (q *Query) ruleInputs() []plans.RuleInput {
 }
 
 // ruleInputsFor takes the index of the source whose rows the query selects or aggregates.
-func (q *Query) ruleInputsFor(subject int) (all []plans.RuleInput) {
+func (q *Query) ruleInputsFor(subject int) (all []RuleInput) {
 	for _, s := range q.sources {
 		if s.derived != nil && s.derived.owner != nil && s.derived.owner != q && s.index == 0 {
 			all = append(all, s.derived.owner.ruleInputsFor(subject)...)
 		}
 		if s.inRuleSet {
-			input := plans.RuleInput{Table: s.table, Grants: true, Denies: true}
+			input := RuleInput{Table: s.table, Grants: true, Denies: true}
 			for i := range s.table.Columns {
 				input.Columns = input.Columns.With(i)
 			}
 			all = append(all, input)
 		}
 		if s.inRule || len(s.ruled) > 0 {
-			all = append(all, plans.RuleInput{
+			all = append(all, RuleInput{
 				Table: s.table, Columns: s.ruled, Grants: s.inRule, Denies: s.inRule && s.negated,
 				Subject: s.index == subject && !s.inRule,
 			})
@@ -222,9 +234,10 @@ func (q *Query) ruleInputsFor(subject int) (all []plans.RuleInput) {
 	return all
 }
 
-// allows implements [plans.Query.Allows]. The sets have only the inner rows that matter for rows
-// which meet the query's other conditions, so for any other row they cannot decide a negation.
-func (s *Sets) allows(r row.Row) bool {
+// Allows reports whether the access rules are known to hold for a row of the query's table, which
+// need not meet the query's other conditions. The sets have only the inner rows that matter for
+// rows which do, so for any other row they cannot decide a negation.
+func (s *Sets) Allows(r row.Row) bool {
 	q := s.Query()
 	if slices.ContainsFunc(q.sources, func(src *source) bool { return src.inRule && src.negated }) {
 		return s.Match(r) == True

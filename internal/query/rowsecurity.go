@@ -6,47 +6,42 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
 // The engine turns row-level security into conditions of entities before it compiles a query. Where
-// PostgreSQL evaluates the policies, that condition is a call of [plans.Evaluated]. To memory it is
+// PostgreSQL evaluates the policies, that condition is a call of [Evaluated]. To memory it is
 // TRUE. In a statement it tests the current role, so that a reader which has not switched to the
 // role gets no rows.
 
-type catalogPlan = plans.Attachment[plans.Catalog]
-
-func (c *compiler) security() *plans.Catalog { return plans.Of(&c.catalog) }
-
 // entity returns a declared entity, and notes that the query reads it.
 func (c *compiler) entity(name string) (Visibility, bool) {
-	if inner, ok := c.security().Inner[name]; ok {
+	if inner, ok := c.catalog.Inner[name]; ok {
 		return Visibility{From: inner.From, Visible: inner.Visible}, true
 	}
 	entity, known := c.catalog.Entities[name]
-	if uses := c.security().Uses; uses != nil && known {
+	if uses := c.catalog.Uses; uses != nil && known {
 		uses(name)
 	}
 	return entity, known
 }
 
-// evaluatedByDatabase compiles the call of [plans.Evaluated] in the condition of an entity.
+// evaluatedByDatabase compiles the call of [Evaluated] in the condition of an entity.
 func (c *compiler) evaluatedByDatabase(o syntax.Operand) *node {
-	if c.security().Role == "" || len(c.scope.sources) != 1 {
+	if c.catalog.Role == "" || len(c.scope.sources) != 1 {
 		c.fail(o.Pos, "PostgreSQL evaluates the policies of this entity, so only a live query can read it")
 	}
 	s := c.scope.sources[0]
 	s.evaluated = true
-	if s.index == 0 && !c.security().WholeRows { // the role may lack the other columns
+	if s.index == 0 && !c.catalog.WholeRows { // the role may lack the other columns
 		c.q.sparse = true
 	}
 	n := conjunction(nil)
-	n.role = c.security().Role
+	n.role = c.catalog.Role
 	return n
 }
 
-// unreadByRole compiles the call of [plans.Unread]. PostgreSQL checks privileges even under a
+// unreadByRole compiles the call of [Unread]. PostgreSQL checks privileges even under a
 // condition that is false, so the statement must not name the table.
 func (c *compiler) unreadByRole(o syntax.Operand) *node {
 	if len(c.scope.sources) != 1 {
@@ -54,7 +49,7 @@ func (c *compiler) unreadByRole(o syntax.Operand) *node {
 	}
 	s := c.scope.sources[0]
 	s.unread = true
-	s.withheld = slices.Contains(c.security().Withheld, s.table.Identity())
+	s.withheld = slices.Contains(c.catalog.Withheld, s.table.Identity())
 	n := c.leaf(opConst)
 	n.arg.value = row.BoolValue(false)
 	return n
@@ -72,7 +67,7 @@ func (w *writer) roleTest(role string) {
 
 // checkGranted rejects the use of columns that the actor's role may not select, as PostgreSQL does.
 func (c *compiler) checkGranted(t *row.Table, used func(column int) bool) error {
-	granted, limited := c.security().Granted[c.q.Definition.Entity]
+	granted, limited := c.catalog.Granted[c.q.Definition.Entity]
 	for i, column := range t.Columns {
 		if limited && used(i) && !slices.Contains(granted, column.Name) {
 			return fmt.Errorf("the actor's role may not read %s.%s: do not use the column, or grant SELECT on it", t.Name, column.Name)
@@ -87,14 +82,31 @@ func (q *Query) sortsOrJoinsBy(column int) bool {
 		slices.ContainsFunc(q.Nested, func(n *Nested) bool { return slices.Contains(n.Parent, column) })
 }
 
-// storedSources implements [plans.Query.Sources].
-func (q *Query) storedSources() (all []plans.Source) {
+// Source is one mention of a stored table in a statement.
+type Source struct {
+	Table *row.Table
+	// Own means that the statement returns its rows.
+	Own bool
+	// Evaluated means that PostgreSQL evaluates its policies.
+	Evaluated bool
+	// Negated means that fewer rows of it could make the statement select more.
+	Negated bool
+}
+
+// Sources returns the stored tables that the query's own statement reads.
+func (q *Query) Sources() (all []Source) {
 	for _, s := range q.sources {
 		if s.derived == nil && s.table.Schema != "" {
-			all = append(all, plans.Source{Table: s.table, Own: s.index == 0, Evaluated: s.evaluated, Negated: s.negated && !s.unread})
+			all = append(all, Source{Table: s.table, Own: s.index == 0, Evaluated: s.evaluated, Negated: s.negated && !s.unread})
 		}
 	}
 	return all
+}
+
+// AsRole reports whether the query's own statement has to run under the role of the actor.
+func (q *Query) AsRole() bool {
+	isEvaluated := func(s Source) bool { return s.Evaluated }
+	return q.WholeAsRole || q.compiled && slices.ContainsFunc(q.Sources(), isEvaluated)
 }
 
 // negate notes that the tables of the following subqueries are negated, until the result is called.

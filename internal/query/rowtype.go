@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // PostgreSQL parses a statement anew for each read, so a * or a whole row takes in the columns that
@@ -23,7 +22,7 @@ import (
 // not do: it reads the snapshot, which may be older than the catalog that the parser sees.
 //
 // A view or a function may read a table in a schema that the actor's role cannot use. Such a pin
-// goes into a statement of its own: see [plans.Query.Pins].
+// goes into a statement of its own: see [Facts.Pins].
 
 // pinRowTypes makes the statement fail rather than read a column that has not been checked.
 func (s *statement) pinRowTypes(reads []*tableRead) {
@@ -32,7 +31,7 @@ func (s *statement) pinRowTypes(reads []*tableRead) {
 	}
 	var needed []sqlinfo.Mention
 	if s.asRole {
-		needed = slices.Clone(s.security().Called)
+		needed = slices.Clone(s.catalog.Called)
 	}
 	for _, m := range s.info.Mentions {
 		if s.needsPin(m, reads) {
@@ -41,7 +40,7 @@ func (s *statement) pinRowTypes(reads []*tableRead) {
 	}
 	var pins [][]any
 	var separate []string
-	mayName := s.security().MayName
+	mayName := s.catalog.MayName
 	for i, m := range needed {
 		var fields []string
 		for _, column := range m.Present {
@@ -56,7 +55,7 @@ func (s *statement) pinRowTypes(reads []*tableRead) {
 		}
 	}
 	if separate != nil {
-		plans.Of(s.q).Pins = "WITH " + strings.Join(separate, ", ") + "SELECT WHERE FALSE"
+		s.q.Pins = "WITH " + strings.Join(separate, ", ") + "SELECT WHERE FALSE"
 	}
 	if pins != nil {
 		s.out.sql = withCTEs(pins, slices.Concat([]any{"SELECT * FROM ("}, s.out.sql, []any{") AS _q"}))
@@ -65,7 +64,6 @@ func (s *statement) pinRowTypes(reads []*tableRead) {
 
 // needsPin reports whether a mention could read a new column that the actor may not see.
 func (s *statement) needsPin(m sqlinfo.Mention, reads []*tableRead) bool {
-	security := s.security()
 	if m.Within != (row.Name{}) && !m.Whole { // A view's * was expanded when it was created.
 		return false
 	}
@@ -81,5 +79,5 @@ func (s *statement) needsPin(m sqlinfo.Mention, reads []*tableRead) bool {
 		}
 	}
 	// Even without a *, a new column can capture a name that has meant a column of an outer table.
-	return security.GrantedByColumn != nil && !s.inAccessRule() && security.GrantedByColumn(m.Name)
+	return s.catalog.GrantedByColumn != nil && !s.inAccessRule() && s.catalog.GrantedByColumn(m.Name)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -29,7 +28,7 @@ const generatedScale = 64
 
 // scale returns the factor for the bounds of the current condition.
 func (c *compiler) scale() int {
-	if c.generates || plans.Of(&c.q.Definition).Generated {
+	if c.generates || c.q.Definition.Generated {
 		return generatedScale
 	}
 	return 1
@@ -45,10 +44,10 @@ type source struct {
 	ruled  row.Mask // those that it uses inside them
 	lookup *lookup
 
-	evaluated, negated bool   // see [plans.Source]
+	evaluated, negated bool   // see [Source]
 	inRule             bool   // an access rule reads it, or applies to it
 	inRuleSet          bool   // the statement of a named set reads it for an access rule
-	unread             bool   // see [plans.Unread]
+	unread             bool   // see [Unread]
 	reported           bool   // see [compiler.reportTable]
 	onPath             bool   // it is a junction of a [recordPath]
 	entity             string // by which a subquery names it
@@ -79,8 +78,7 @@ func (q *Query) addSource(t *row.Table) *source {
 	s := &source{table: t, index: len(q.sources), base: len(q.terms)}
 	if s.index == 0 {
 		q.firstBound = new(atomic.Pointer[bound])
-		plans.Of(q).Branch = branchOf
-		plans.Of(q).ByKeys = q.byKeys
+		q.inUnions = true
 	}
 	q.sources = append(q.sources, s)
 	q.terms = slices.Grow(q.terms, len(t.Columns))
@@ -134,7 +132,7 @@ func (c *compiler) lookup(o syntax.Operand) int {
 	switch _, isArg := c.scope.args[o.Text]; {
 	case isArg:
 		c.fail(o.Pos, "write the argument as $%s", o.Text)
-	case nearest != nil && nearest.Name == plans.NoTable:
+	case nearest != nil && nearest.Name == NoTable:
 		c.fail(o.Pos, "this condition is about no row, so it has no column %q: write an input as $%[1]s", o.Text)
 	case nearest != nil:
 		c.fail(o.Pos, "%s", noColumn(nearest, o.Text))

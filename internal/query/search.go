@@ -12,7 +12,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -236,8 +235,14 @@ func (c *compiler) relevanceTerm(pos int) (int, error) {
 	return q.relevance, nil
 }
 
-// planSearch returns [plans.Query.Search].
-func (q *Query) planSearch() *plans.Search {
+// Search tells which changed rows cannot be in a result, because they lack the words of its search.
+type Search struct {
+	param  string
+	misses *Nested
+}
+
+// planSearch returns [Facts.Search].
+func (q *Query) planSearch() *Search {
 	if q.search == nil {
 		return nil
 	}
@@ -266,13 +271,19 @@ func (q *Query) planSearch() *plans.Search {
 		Definition: Definition{Name: q.Definition.Name}, Table: q.Table, Reads: key, sparse: true,
 		where: conjunction(tests), order: totalOrder(q.Table, nil), terms: q.terms, sources: q.sources,
 	}
-	return &plans.Search{
-		HasWords: func(input string) bool {
-			in, err := Input{Text: input}.values()
-			return err == nil && !in.blankSearch(name)
-		},
-		Misses: func(input string, r row.Row) (any, error) { return misses.Bind(&Bound{Input: Input{Text: input}}, r) },
-	}
+	return &Search{param: name, misses: misses}
+}
+
+// HasWords reports whether the search of an input can fail.
+func (s *Search) HasWords(input string) bool {
+	in, err := Input{Text: input}.values()
+	return err == nil && !in.blankSearch(s.param)
+}
+
+// Misses returns a query that selects the key of a row if its stored version does not match the
+// search of an input.
+func (s *Search) Misses(input string, r row.Row) (*Bound, error) {
+	return s.misses.Bind(&Bound{Input: Input{Text: input}}, r)
 }
 
 // ranks reports whether an order has the relevance among its keys.

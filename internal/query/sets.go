@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Sets holds the rows of the watches of one [Bound], and evaluates its subqueries over them. It is
@@ -19,11 +18,11 @@ type Sets struct {
 	updates []update      // of rows that sets lacks
 	at      time.Time     // the value of the clock; zero means the present time
 
-	//lint:ignore U1000 plans.Of reaches it through a promoted method.
-	setsPlan
+	// ReadAt is when the read of the result began. It may be zero if no rule reads the clock.
+	ReadAt time.Time
+	// Evidence, if not nil, stands in for the tables whose rows the sets do not have.
+	Evidence *Evidence
 }
-
-type setsPlan = plans.Attachment[plans.Sets]
 
 func (s *Sets) now() time.Time {
 	if s.at.IsZero() {
@@ -195,7 +194,7 @@ func (e *evaluation) exists(b *bound, i int) Truth {
 		set.search(src, e.terms, try)
 		return out
 	}
-	proof := plans.Of(e.Sets).Evidence
+	proof := e.Sets.Evidence
 	if proof == nil || src.index >= len(proof.Sources) {
 		return Unknown
 	}

@@ -225,11 +225,11 @@ func (s *statement) chooseShadow(r *tableRead) error {
 	}
 	limit := s.limitOf(r.table.Identity(), name)
 	if s.missesRows() {
-		limit.Condition = s.security().NoRows()
+		limit.Condition = s.catalog.NoRows()
 		limit.ByDatabase = false
 	}
 	r.rule = entity.limitedBy(limit)
-	r.handWritten = r.rule.Visible == entity.Visible && !slices.Contains(s.security().Policed, name)
+	r.handWritten = r.rule.Visible == entity.Visible && !slices.Contains(s.catalog.Policed, name)
 	switch {
 	case s.hides(entity, r) && name == "":
 		r.label = "the secret columns of " + r.table.Name.String()

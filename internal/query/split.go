@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -19,6 +18,27 @@ import (
 // The first clause pins project_id, which is the only column that the last clause reads. So the
 // last clause has one value for all rows of the result, and becomes the gate. The shared query has
 // the first two clauses, which do not read the actor.
+
+// Split divides a query whose inputs pin every column that some of its rules read. Those rules are
+// then one truth value for each actor. If it is true, the query's result is that of Shared, less
+// the included rows that fail Checks; otherwise the query selects no row.
+type Split struct {
+	// Gate has those rules, and the conditions that pin the columns. It takes the query's input.
+	Gate *Query
+	// Shared is the query without those rules. It reads only SharedParams of the input.
+	Shared       *Query
+	SharedParams []string
+	// Checks has, by the index of each include, the rule that Shared leaves out of it, or nil. Each
+	// takes the query's input. The slice is nil if Shared has the rules of all includes.
+	Checks []*Query
+	// WideChecks are the same rules with a watch for every table. Checks have none for the tables
+	// that Shared has proofs of, so these serve where a proof has too many rows.
+	WideChecks []*Query
+	// Empty is the one row that the query returns if it selects none, or nil. Only totals have one.
+	Empty row.Row
+
+	pins []*node
+}
 
 // clause names one operand of the top-level AND of where, visible or the entity's rule.
 type clause struct {
@@ -71,7 +91,7 @@ func (c *compiler) excerptOf(e syntax.Expr) *node {
 		}
 		if slices.Contains(c.excerpt().rules, clause{c.part, i}) {
 			c.q.accessRules = append(c.q.accessRules, accessRule{c.scope.sources[0], parts[len(parts)-1]})
-			plans.Of(c.q).Restricted = true
+			c.q.Restricted = true
 		}
 	}
 	return conjunction(parts)
@@ -85,8 +105,8 @@ func (c *compiler) noteRead(name string) {
 	if c.nested == nil {
 		return
 	}
-	if plan := plans.Of(c.nested); !slices.Contains(plan.Params, name) {
-		plan.Params = append(plan.Params, name)
+	if !slices.Contains(c.nested.Params, name) {
+		c.nested.Params = append(c.nested.Params, name)
 	}
 }
 
@@ -97,7 +117,7 @@ func (x *excerpt) actorReads() []string {
 	})
 }
 
-// splitter finds the [plans.Split] of a query.
+// splitter finds the [Split] of a query.
 type splitter struct {
 	whole   *Query
 	def     Definition // as it was declared
@@ -151,7 +171,7 @@ func (s splitter) clauses() (all []clause) {
 
 // split prefers to keep the rules of includes in the shared query, because checks cost each viewer
 // memory and time.
-func (s splitter) split() *plans.Split[Query] {
+func (s splitter) split() *Split {
 	if s.def.SQL != "" || len(s.whole.InnerTables()) == 0 || len(s.whole.ActorParams()) == 0 {
 		return nil
 	}
@@ -163,7 +183,7 @@ func (s splitter) split() *plans.Split[Query] {
 	if !ok {
 		return nil
 	}
-	var gatedOnly *plans.Split[Query]
+	var gatedOnly *Split
 	if len(d.gated) > 0 {
 		gatedOnly = s.assemble(d)
 	}
@@ -183,7 +203,7 @@ func (s splitter) split() *plans.Split[Query] {
 }
 
 // perActor reports whether no two actors can have the same shared result.
-func perActor(split *plans.Split[Query]) bool {
+func perActor(split *Split) bool {
 	return slices.Contains(split.SharedParams, actorPrefix+"id")
 }
 
@@ -232,7 +252,7 @@ func (s splitter) divide() (d division, ok bool) {
 
 // assemble returns nil if the shared query still tells apart all actors that the gate and the
 // checks do. A gate without gated clauses is open, unless the input contradicts itself.
-func (s splitter) assemble(d division) *plans.Split[Query] {
+func (s splitter) assemble(d division) *Split {
 	gate := s.filter(slices.Concat(d.pinning, d.gated)...)
 	shared := s.compile(s.def, s.table, d.rest, d.rules)
 	if gate == nil || shared == nil {
@@ -259,10 +279,10 @@ func (s splitter) assemble(d division) *plans.Split[Query] {
 	if s.def.Derived() {
 		empty = s.whole.sources[0].derived.owner.emptyTotals
 	}
-	return &plans.Split[Query]{
+	return &Split{
 		Empty:        empty,
 		Gate:         gate,
-		Pinned:       func(input string) (row.Row, error) { return pinnedRow(gate.Table, d.pins, Input{Text: input}) },
+		pins:         d.pins,
 		Shared:       shared,
 		SharedParams: slices.Sorted(maps.Keys(reads)),
 		Checks:       checks,
@@ -295,13 +315,14 @@ func (q *Query) gatedBy(pins []*node) bool {
 	return true
 }
 
-func pinnedRow(t *row.Table, pins []*node, in Input) (row.Row, error) {
-	given, err := in.values()
+// Pinned returns a row of the gate's table with the values that an input pins.
+func (s *Split) Pinned(input string) (row.Row, error) {
+	given, err := Input{Text: input}.values()
 	if err != nil {
 		return nil, err
 	}
-	r := make(row.Row, len(t.Columns))
-	for _, pin := range pins {
+	r := make(row.Row, len(s.Gate.Table.Columns))
+	for _, pin := range s.pins {
 		r[pin.col], err = given.resolve(pin.arg)
 		if err != nil {
 			return nil, err

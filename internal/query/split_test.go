@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 func splitCatalog() Catalog {
@@ -94,7 +93,7 @@ func TestSplitFindsWhatActorsShare(t *testing.T) {
 			continue
 		}
 		got := unsplit
-		if split := plans.Of(q).Split(); split != nil {
+		if split := q.Split(); split != nil {
 			got = strings.Join(split.SharedParams, " ")
 		}
 		if got != c.want {
@@ -131,7 +130,7 @@ func TestOnlyTheParentsVisibilityIsInherited(t *testing.T) {
 		q, err := CompileWith(def, table, catalog)
 		if err != nil {
 			t.Errorf("%s: %v", rule, err)
-		} else if got := plans.Of(q.Nested[0]).Inherited; got != want {
+		} else if got := q.Nested[0].Inherited; got != want {
 			t.Errorf("%s: inherited = %t, want %t", rule, got, want)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Statement is SQL with its arguments. For PostgreSQL, parameters are written as $1 with a cast,
@@ -209,11 +208,11 @@ type writer struct {
 	guarded bool // see [Bound.Guarded]
 	single  bool // the condition is asked about one row
 	limited bool // the statement reads the first rows, and locks none
-	branch  bool // see [plans.Branch]
+	branch  bool // see [Branch]
 
 	enclosing []*node // the conditions of the subqueries around the present text
 
-	writeTime *time.Time // see [plans.Bound]
+	writeTime *time.Time // see [Bound.WriteTime]
 	inverted  bool       // unreadable times have the opposite outcome: see [writer.timedLeaf]
 
 	// Used for [Bound.Many].
@@ -225,7 +224,7 @@ type writer struct {
 
 func newWriter(b *Bound) *writer {
 	in, _ := b.Input.values() // Bind has checked them
-	return &writer{q: b.Query, in: in, bound: b, guarded: b.guarded, writeTime: plans.Of(b).WriteTime}
+	return &writer{q: b.Query, in: in, bound: b, guarded: b.guarded, writeTime: b.WriteTime}
 }
 
 func (w *writer) text(parts ...string) {

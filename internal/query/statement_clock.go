@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -16,7 +15,7 @@ const assumedEvery = time.Minute
 
 // noteClockLiteral records the first relative time literal of the whole query, includes too.
 func (s *statement) noteClockLiteral() {
-	whole := plans.Of(cmp.Or(s.root, s.q))
+	whole := cmp.Or(s.root, s.q)
 	if whole.ClockLiteral == "" {
 		whole.ClockLiteral = s.clockLiteral()
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // With [Definition.RowSecurity] a statement runs as it is written, under the role of the actor.
@@ -29,7 +28,7 @@ func (s *statement) compiledHere(rel sqlinfo.Relation) bool {
 
 // reportToEngine tells the engine what the statement reads. The parameters have their casts.
 func (s *statement) reportToEngine() {
-	report := s.security().Statement
+	report := s.catalog.Statement
 	if report == nil {
 		return
 	}
@@ -57,15 +56,14 @@ func (s *statement) reportToEngine() {
 // requireRole makes the statement select no rows unless it runs under the role. If the role may not
 // run it, or there is none, the result has only the columns.
 func (s *statement) requireRole(columns []row.Column) {
-	security := s.security()
-	if security.Role == "" || security.StatementClosed {
+	if s.catalog.Role == "" || s.catalog.StatementClosed {
 		s.out.sql = []any{selectNone(columns)}
 		return
 	}
 	test := conjunction(nil)
-	test.role = security.Role
+	test.role = s.catalog.Role
 	s.out.sql = slices.Concat([]any{"SELECT * FROM ("}, s.out.sql, []any{") AS _q WHERE ", test})
-	plans.Of(s.q).WholeAsRole = true
+	s.q.WholeAsRole = true
 }
 
 // checkRoleFunctions is checkFunctions for such a statement. A function of the application may be

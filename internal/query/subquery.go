@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -67,7 +66,7 @@ func (c *compiler) subquery(s *syntax.Selection, wanted bool) (*subquery, syntax
 		result = c.selected(s)
 		sub.result = c.use(result)
 	}
-	if c.security().Anonymous && sub.where.needsActorID() {
+	if c.catalog.Anonymous && sub.where.needsActorID() {
 		c.forgetWithheldReads(earlier)
 	}
 	c.scope = c.scope.outer
@@ -288,7 +287,7 @@ func (w *writer) subqueryTest(n *node) {
 // finds these rows, where IN would make the database collect every key that the actor may see.
 func (w *writer) looksUp(n *node) bool {
 	q, link, s := w.q, n.sub.link, n.sub.sources[0]
-	if n.op == opExists && link != nil && link.col2 < 0 && q.Table.Name == plans.NoTable {
+	if n.op == opExists && link != nil && link.col2 < 0 && q.Table.Name == NoTable {
 		return true // a condition without a row asks about one value
 	}
 	if n.sub.fromOutside && link != nil && w.listedKeys() == nil {

@@ -9,34 +9,76 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
-// This file finds out how the rows of an include can be kept current in memory: see
-// [plans.Include].
+// This file finds out how the rows of an include can be kept current in memory.
 
-// planUpkeep completes the attachment of an include. each has compiled its query for one parent,
+// Upkeep says how the rows of an include can be kept current in memory.
+type Upkeep struct {
+	// Params names what the include and those below it read of the query's input.
+	Params []string
+	// Unjoined is the include with a BindAll that ignores the parents. It is nil if the parents
+	// narrow the inner rows of the include's subqueries.
+	Unjoined *Nested
+	// Junction is nil unless the include has a through whose rows can be followed one by one.
+	Junction *JunctionPlan
+	// Comparable are the links whose equality memory can decide by the values alone.
+	Comparable []Link
+	// ParentColumns stand for those of the parent's table, but compare all values by their bytes.
+	ParentColumns []row.Column
+
+	// Decided means that memory can decide every condition, given the inner rows.
+	Decided bool
+	// ReadsParent means that the include's where reads a column of the parent.
+	ReadsParent bool
+	// Paired has a query that takes the query's input, and matches a related row that is followed
+	// by its parent. It is nil if only a bound for one parent can say whether the two are related.
+	Paired *Nested
+	// Derivable means that the where reads the parent, and memory decides the whole join. The rows
+	// of one parent may then be found among those of another: see [Bound.ImpliesFor].
+	Derivable bool
+	// Owned means that a foreign key rules out related rows that are older than their parent.
+	Owned bool
+	// Inherited means that the join takes the place of the entity's rule, which says no more.
+	Inherited bool
+	// Checked is nil unless one of [Split.Checks] takes the place of the entity's rule. It has the
+	// columns that the check reads.
+	Checked row.Mask
+	// CheckedByLinks means that the check reads only linked columns, and so has one verdict for all
+	// related rows of a parent.
+	CheckedByLinks bool
+	// Proof is nil unless the include is hidden. Such includes follow all others of their parent.
+	Proof *Proof
+}
+
+// JunctionPlan describes the junction table of an include.
+type JunctionPlan struct {
+	// Rows selects the junction rows of one parent. Its one link leads to the parent.
+	Rows *Nested
+	// Related is the junction's column that holds values of Target, a column of the related table.
+	Related, Target int
+}
+
+// planUpkeep completes the [Upkeep] of an include. each has compiled its query for one parent,
 // and unjoined is that query without the join.
 func (c *compiler) planUpkeep(n *Nested, inc Include, each *compiler, unjoined *Query) {
-	plan := plans.Of(n)
-	plan.Decided = len(each.inexact) == 0
-	plan.ReadsParent = each.whereReadsParent
-	plan.Inherited = n.inherited
-	plan.ParentColumns = make([]row.Column, len(n.parent.Table.Columns))
+	n.Decided = len(each.inexact) == 0
+	n.ReadsParent = each.whereReadsParent
+	n.ParentColumns = make([]row.Column, len(n.parent.Table.Columns))
 	for _, l := range n.Links {
 		if c.linksByValue(tableColumn{n.Query.Table, l.Child}, tableColumn{n.parent.Table, l.Parent}) {
-			plan.Comparable = append(plan.Comparable, plans.Link(l))
+			n.Comparable = append(n.Comparable, l)
 		}
 	}
-	plan.Paired = n.paired()
-	if plan.Paired != nil && plan.ReadsParent && plan.Decided && !n.Through && len(plan.Comparable) == len(n.Links) {
-		plan.Implies = pairImplies
+	n.Paired = n.paired()
+	if n.Paired != nil && n.ReadsParent && n.Decided && !n.Through && len(n.Comparable) == len(n.Links) {
+		n.Derivable = true
 	}
 	for _, below := range n.Query.Nested {
-		plan.Params = append(plan.Params, plans.Of(below).Params...)
+		n.Params = append(n.Params, below.Params...)
 	}
-	slices.Sort(plan.Params)
-	plan.Params = slices.Compact(plan.Params)
+	slices.Sort(n.Params)
+	n.Params = slices.Compact(n.Params)
 
 	joined := len(n.all.sources) - len(unjoined.sources) // the join's tables follow the related one
 	if n.all.narrowedByParents(joined) {
@@ -44,14 +86,14 @@ func (c *compiler) planUpkeep(n *Nested, inc Include, each *compiler, unjoined *
 	}
 	referring := n
 	if n.Through {
-		plan.Junction = c.followJunction(n, inc.Through)
-		if plan.Junction == nil {
+		n.Junction = c.followJunction(n, inc.Through)
+		if n.Junction == nil {
 			return
 		}
-		referring = plan.Junction.Rows
+		referring = n.Junction.Rows
 	}
-	plan.Unjoined = &Nested{Name: n.Name, parent: n.parent, all: unjoined}
-	plan.Owned = c.owned(referring.Query.Table, referring.Links, n.parent.Table)
+	n.Unjoined = &Nested{Name: n.Name, parent: n.parent, all: unjoined}
+	n.Owned = c.owned(referring.Query.Table, referring.Links, n.parent.Table)
 }
 
 // narrowedByParents reports whether the inner rows of a query for several parents depend on these.
@@ -69,7 +111,7 @@ func (q *Query) narrowedByParents(joined int) bool {
 
 // followJunction returns nil if the junction has a rule of its own, if only the database can
 // compare its columns with the keys that they hold, or if such a key can find several rows.
-func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nested] {
+func (c *compiler) followJunction(n *Nested, through string) *JunctionPlan {
 	m := throughSyntax.FindStringSubmatch(through)
 	table, parent, related := n.Query.sources[1].table, n.parent.Table, n.Query.Table
 	toParent := Link{Child: junctionColumn(table, m[2]), Parent: n.junctionLink.Parent}
@@ -90,8 +132,8 @@ func (c *compiler) followJunction(n *Nested, through string) *plans.Junction[Nes
 	if err := inner.compile(); err != nil { // as when the junction has no primary key
 		return nil
 	}
-	plans.Of(rows).Comparable = []plans.Link{plans.Link(toParent)}
-	return &plans.Junction[Nested]{Rows: rows, Related: toRelated, Target: n.junctionLink.Child}
+	rows.Comparable = []Link{toParent}
+	return &JunctionPlan{Rows: rows, Related: toRelated, Target: n.junctionLink.Child}
 }
 
 // junctionInherits reports whether a junction is an entity whose rule says no more than that the

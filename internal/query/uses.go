@@ -4,17 +4,33 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
-// uses implements [plans.Query.Uses].
-func (q *Query) uses() (uses plans.Uses) {
+// Uses describes what the conditions of a query depend on.
+type Uses struct {
+	// Actor means that they read the actor.
+	Actor bool
+	// Probed are the columns that share a test or a subquery with an input, so that a client could
+	// find their values by trying. Those that only access rules read are left out.
+	Probed []ProbedColumn
+}
+
+// ProbedColumn is a column of a table or of a set.
+type ProbedColumn struct {
+	Table  *row.Table
+	Column int
+	// Own means that it belongs to the query's own row.
+	Own bool
+}
+
+// Uses describes the conditions of a query without sql or values.
+func (q *Query) Uses() (uses Uses) {
 	q.where.everyLeaf(func(n *node) bool {
 		read := q.operandsOf(n)
 		uses.Actor = uses.Actor || read.actor
 		for _, term := range read.columns {
 			if s := q.terms[term].source; len(read.inputs) > 0 && s.named.Has(term-s.base) {
-				uses.Probed = append(uses.Probed, plans.ProbedColumn{Table: s.table, Column: term - s.base, Own: s.index == 0})
+				uses.Probed = append(uses.Probed, ProbedColumn{Table: s.table, Column: term - s.base, Own: s.index == 0})
 			}
 		}
 		return true
@@ -22,8 +38,9 @@ func (q *Query) uses() (uses plans.Uses) {
 	return uses
 }
 
-// excludes implements [plans.Query.Excludes].
-func (q *Query) excludes(column int, v row.Value, exact bool) bool {
+// Excludes reports whether the conditions are known to fail for every row that has a value in a
+// column. A value that is not exact stands for any but NULL. The query has neither sql nor values.
+func (q *Query) Excludes(column int, v row.Value, exact bool) bool {
 	r := make(row.Row, len(q.Table.Columns))
 	r[column] = v
 	var fails func(n *node) bool

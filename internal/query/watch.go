@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Watch describes the rows of one table in a subquery that can affect a result: the memberships of
@@ -73,9 +72,9 @@ func (q *Query) planWatches() {
 		rest = slices.DeleteFunc(rest, func(s *source) bool { return s == best.source })
 	}
 	for i, w := range q.watches {
-		plans.Of(w.Query).Narrows = q.narrowsLater(i)
+		w.Query.Narrows = q.narrowsLater(i)
 		w.Statement = q.inStatement(w.source) && !q.narrowsLater(i)
-		plans.Of(w.Query).Unprepared = w.Statement
+		w.Query.Unprepared = w.Statement
 	}
 	q.route, _ = q.watch(q.sources[0], implied(q.where, nil))
 }
@@ -177,13 +176,11 @@ func (q *Query) finishWatch(draft watchDraft) *Watch {
 	}
 	inner := &Query{Definition: Definition{Name: q.Definition.Name}, Table: s.table, where: where, dnf: disjunctiveForm(where), Filter: columnsOf(where, nil), Reads: s.reads, sparse: true}
 	inner.addSource(s.table).derived = s.derived
-	plans.Of(inner).Negated = s.negated
+	inner.Negated = s.negated
 	for _, k := range s.table.Key {
 		inner.Reads = inner.Reads.With(k)
 	}
-	if timeless(where) && s.derived == nil {
-		plans.Of(inner).Implies = boundImplies
-	}
+	inner.Timeless = timeless(where) && s.derived == nil
 	draft.Query = inner
 	return draft.Watch
 }

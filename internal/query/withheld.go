@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A relation is withheld from a role that lacks its grant but is not denied the query. Outside
@@ -20,7 +19,7 @@ import (
 // come from no table cannot be emptied, so only those stay that say nothing, such as a count of 0.
 
 func (c *compiler) withholds(relation row.Name) bool {
-	return !c.inAccessRule() && !c.inWatch && slices.Contains(c.security().Withheld, relation)
+	return !c.inAccessRule() && !c.inWatch && slices.Contains(c.catalog.Withheld, relation)
 }
 
 // noteWithheldRead notes a read of a withheld relation. It is counted if its lack of rows may make
@@ -33,7 +32,7 @@ func (c *compiler) noteWithheldRead(relation row.Name) {
 	}
 }
 
-func (c *compiler) missed() *[]row.Name { return &plans.Of(cmp.Or(c.root, c.q)).Missed }
+func (c *compiler) missed() *[]row.Name { return &cmp.Or(c.root, c.q).Missed }
 
 // falsified makes a test false. The test stays, since its parameters and sources are registered.
 func (c *compiler) falsified(test *node) *node {

@@ -59,7 +59,7 @@ func (n *node) needsActorID() bool {
 // look into. So the answer holds for every input, and depends on no constraint or partition.
 func (s *statement) scannedAmong(relations []row.Name) []row.Name {
 	hasID := slices.ContainsFunc(s.params, func(p *sqlParam) bool { return p.param == actorID })
-	if !s.security().Anonymous || !hasID || len(relations) == 0 {
+	if !s.catalog.Anonymous || !hasID || len(relations) == 0 {
 		return relations
 	}
 	text := slices.Clone(s.text)

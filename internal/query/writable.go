@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -13,8 +12,8 @@ import (
 // before and after an update, and PostgreSQL's policies. s is the source of the entity's table.
 func (c *compiler) writableRule(entity syntax.Token, s *source) (parts []*node) {
 	name := entity.Text
-	var permit plans.Permit
-	if ask := c.security().Updates; ask != nil {
+	var permit Permit
+	if ask := c.catalog.Updates; ask != nil {
 		var err error
 		if permit, err = ask(name); err != nil {
 			c.fail(entity.Pos, "WRITABLE %s: %v", name, err)
@@ -51,7 +50,7 @@ func (v Visibility) updateRules(entity string) []labeledRule {
 const probeName = "PostgreSQL's UPDATE policies"
 
 // probe compiles the expression by which PostgreSQL decides whether a row may be updated.
-func (c *compiler) probe(permit plans.Permit, s *source) *node {
+func (c *compiler) probe(permit Permit, s *source) *node {
 	sql := []any{permit.Before}
 	for i, k := range s.table.Key {
 		if i > 0 {

@@ -25,7 +25,7 @@ func RuleTimeWarnings(ctx context.Context, db feed.Database, cfg config.Config) 
 // $now that the compiler meets. It ignores errors, which the rule's declaration reports.
 func clockComparisons(ctx context.Context, db feed.Database, cfg config.Config) (found []timeformat.Comparison) {
 	catalog := catalogOf(ctx, db, cfg)
-	*timeformat.ObserverOf(&catalog) = func(c timeformat.Comparison) {
+	catalog.ComparesClock = func(c timeformat.Comparison) {
 		if !slices.Contains(found, c) {
 			found = append(found, c)
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // readEach returns the first rows of the view for each of some inputs. As with an [admitter], an
@@ -24,24 +23,24 @@ func (v *view) readEach(ctx context.Context, bounds []*query.Bound, limit int, r
 		return run(ctx, v, statements)
 	}
 	results, err := run(ctx, v, combined)
-	each := make([]sqltx.Result, min(len(bounds), len(results)*plans.MaxKeys))
+	each := make([]sqltx.Result, min(len(bounds), len(results)*query.MaxKeys))
 	for i, result := range results {
 		for _, r := range result.Rows {
-			input := i*plans.MaxKeys + int(r[0].Int()) - 1
+			input := i*query.MaxKeys + int(r[0].Int()) - 1
 			each[input].Rows = append(each[input].Rows, r[1:])
 		}
 	}
 	return each, err
 }
 
-// combine returns one statement for every [plans.MaxKeys] inputs, since PostgreSQL takes longer to
+// combine returns one statement for every [query.MaxKeys] inputs, since PostgreSQL takes longer to
 // plan an admission than to run it. It returns nil where separate statements are better. Those of a
 // search are, because one bad candidate would fail all.
 func (v *view) combine(bounds []*query.Bound, limit int) (statements []sqltx.Statement) {
 	if len(bounds) <= maxPipelined || v.Search != nil {
 		return nil
 	}
-	for some := range slices.Chunk(bounds, plans.MaxKeys) {
+	for some := range slices.Chunk(bounds, query.MaxKeys) {
 		sql, ok := sharedStatement(some, limit)
 		if !ok {
 			return nil

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // examineTogether is [audience.examineEach] with one statement for many subjects. Without its
@@ -30,7 +29,7 @@ func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*s
 	if len(bounds) == 0 {
 		return true, nil
 	}
-	results, err := w.readEach(ctx, bounds, plans.MaxKeys, run)
+	results, err := w.readEach(ctx, bounds, query.MaxKeys, run)
 	if err != nil {
 		return false, err
 	}
@@ -45,7 +44,7 @@ func (a *audience) examineTogether(ctx context.Context, w witness, subjects []*s
 }
 
 func (a *audience) admissionsOfKeys(v *view, keys []keyParts) (bounds []*query.Bound) {
-	for some := range slices.Chunk(keys, plans.MaxKeys) {
+	for some := range slices.Chunk(keys, query.MaxKeys) {
 		b, err := v.bind(listsOf(some), a.attributes())
 		if half := len(some) / 2; err != nil && half > 0 { // One key may be too long for an input.
 			bounds = slices.Concat(bounds, a.admissionsOfKeys(v, some[:half]), a.admissionsOfKeys(v, some[half:]))
@@ -64,7 +63,7 @@ type keyParts []json.RawMessage
 func (s *subject) keyParts() (key keyParts) {
 	params := fieldsOf(json.RawMessage(s.key))
 	for i := range s.table.Key {
-		key = append(key, params.value(plans.KeyParam+strconv.Itoa(i)))
+		key = append(key, params.value(query.KeyParam+strconv.Itoa(i)))
 	}
 	return key
 }
@@ -120,7 +119,7 @@ func listsOf(group []keyParts) json.RawMessage {
 	lists := map[string][]json.RawMessage{}
 	for n, key := range group {
 		for i, part := range key {
-			name := plans.KeysParam + strconv.Itoa(i)
+			name := query.KeysParam + strconv.Itoa(i)
 			if n == 0 || !slices.Equal(part, group[0][i]) {
 				lists[name] = append(lists[name], part)
 			}

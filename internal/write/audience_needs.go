@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/query/plans"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 )
 
@@ -15,11 +15,11 @@ func (w *Write) needs(ctx context.Context, shown *exposure.Columns, wants func(*
 			if v.Query == nil || isPlain(v) || !wants(v) {
 				continue
 			}
-			declared, _, err := w.newDecider(v, plans.AdmissionForm{UsesOtherRules: true}).declared(ctx)
+			declared, _, err := w.newDecider(v, query.AdmissionForm{UsesOtherRules: true}).declared(ctx)
 			if err != nil {
 				continue
 			}
-			admission := plans.Of(declared.compiled).Admission
+			admission := declared.compiled.Admission
 			all = append(all, exposure.Need{View: v, Lookups: admission.Lookups, AssumedSecrets: admission.AssumedSecrets})
 		}
 	}

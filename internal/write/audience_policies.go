@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/internal/write/exposure"
@@ -20,13 +19,13 @@ import (
 // requestAdmission makes a catalog compile the admission of the question's view, if it has one.
 func (q question) requestAdmission(catalog *query.Catalog) {
 	if v := q.admits; v != nil {
-		plans.Of(catalog).Admission = &plans.AdmissionRequest{AdmissionForm: q.form, Path: v.Path, GuardReads: v.Query.GuardReads}
-		plans.Of(catalog).WholeRows = q.policy != nil || v.Query.Policy != nil
+		catalog.Admission = &query.AdmissionRequest{AdmissionForm: q.form, Path: v.Path, GuardReads: v.Query.GuardReads}
+		catalog.WholeRows = q.policy != nil || v.Query.Policy != nil
 	}
 }
 
-func (q question) ownRead() plans.Read {
-	return plans.Read{Table: q.table.Identity(), Entity: q.def.Entity}
+func (q question) ownRead() query.TableRead {
+	return query.TableRead{Table: q.table.Identity(), Entity: q.def.Entity}
 }
 
 // noteLimits finds the reads of an admission that get the policies or grants of their tables.
@@ -34,20 +33,20 @@ func (dq *declaredQuestion) noteLimits(catalog query.Catalog, entities []rlsplan
 	if dq.admits == nil || len(entities) == 0 || dq.admits.Query.Definition.Unfiltered {
 		return
 	}
-	reads := []plans.Read{dq.ownRead()}
-	plans.Of(&catalog).Limit = func(read plans.Read) plans.Limit {
+	reads := []query.TableRead{dq.ownRead()}
+	catalog.Limit = func(read query.TableRead) query.PolicyLimit {
 		reads = append(reads, read)
-		return plans.Limit{}
+		return query.PolicyLimit{}
 	}
 	var accesses []sqlinfo.Access
-	plans.Of(&catalog).Access = secure.NoteAccesses(catalog.Entities, entities, &accesses)
+	catalog.Access = secure.NoteAccesses(catalog.Entities, entities, &accesses)
 	def := dq.def
 	if def.Entity == "" { // The columns of a query over a table take grants too.
 		def.Columns = dq.admits.Query.Definition.Exposed()
 		def.Order = dq.admits.Query.Definition.Order
 	}
 	_, _ = query.CompileWith(def, dq.table, catalog) // The admission fails in the same way.
-	filtered := slices.ContainsFunc(reads, func(read plans.Read) bool {
+	filtered := slices.ContainsFunc(reads, func(read query.TableRead) bool {
 		return slices.ContainsFunc(entities, func(e rlsplan.Entity) bool {
 			return e.Imported == "" && (read.Entity == e.Name || read.Entity == "" && read.Table == e.Table)
 		})
@@ -75,7 +74,7 @@ func (a *audience) checkGrants(ctx context.Context, v *exposure.View) error {
 	if source, ofEngine := secure.Of(a.w.catalog(ctx)); !ofEngine || len(source.Entities()) == 0 {
 		return nil
 	}
-	dq, _, err := a.w.deciderOf(v, plans.AdmissionForm{}).declared(ctx)
+	dq, _, err := a.w.deciderOf(v, query.AdmissionForm{}).declared(ctx)
 	if err != nil || len(dq.accesses) == 0 {
 		return err
 	}
@@ -107,9 +106,9 @@ func (dq *declaredQuestion) checkGrants(ctx context.Context, actor json.RawMessa
 
 // limit applies the policies of the limited reads to a catalog and a definition.
 func (dq *declaredQuestion) limit(view secure.View, catalog *query.Catalog, def query.Definition) query.Definition {
-	plans.Of(catalog).Limit = func(read plans.Read) plans.Limit {
+	catalog.Limit = func(read query.TableRead) query.PolicyLimit {
 		if !slices.Contains(dq.limited, read) {
-			return plans.Limit{}
+			return query.PolicyLimit{}
 		}
 		return view.Limit(rlsplan.TableNeed(read.Table).Name)
 	}

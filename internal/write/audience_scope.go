@@ -15,7 +15,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 )
@@ -47,7 +46,7 @@ type scope struct {
 type view struct {
 	*exposure.View
 	*decision
-	*plans.Admission
+	*query.Admission
 	// guard is the guard's verdict. It is Undecided if that depends on the row.
 	guard exposure.Verdict
 	// whereDecides means that no policy, rule of the entity or input of the guard needs the row.
@@ -111,7 +110,7 @@ func (a *audience) scopeOf(ctx context.Context, name scopeName) *scope {
 	slices.SortStableFunc(views, func(x, y *exposure.View) int { return cmp.Compare(costOf(x), costOf(y)) })
 	ctx = context.WithValue(ctx, beganKey{}, time.Now())
 	s := &scope{}
-	form := plans.AdmissionForm{IgnoresFilters: name.compares, ForList: a.w.hasList() || a.w.def.SQL != nil}
+	form := query.AdmissionForm{IgnoresFilters: name.compares, ForList: a.w.hasList() || a.w.def.SQL != nil}
 	for _, v := range views {
 		if !s.covers(v) {
 			a.addView(ctx, s, v, form)
@@ -148,7 +147,7 @@ func isPlain(v *exposure.View) bool {
 
 const noInput = "{}"
 
-func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.View, form plans.AdmissionForm) {
+func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.View, form query.AdmissionForm) {
 	q := declared.Query
 	if q == nil {
 		s.open = append(s.open, declared)
@@ -162,14 +161,14 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 	e, _ := q.Entity(declared.Entity)
 	isOpen := query.Restriction(e.Visible) == "" && e.Policy == nil
 	entityHolds := a.w.def.SQL == nil || isOpen && !e.RowSecurity && e.ImportedPolicies == ""
-	v := &view{View: a.shownIn(declared, form), Admission: &plans.Admission{Always: true}, guard: exposure.Undecided}
+	v := &view{View: a.shownIn(declared, form), Admission: &query.Admission{Always: true}, guard: exposure.Undecided}
 	if !entityHolds || !isPlain(declared) || a.mayNeedInputOfInclude(ctx, q) {
 		var err error
 		if v.decision, err = a.w.deciderOf(declared, form).decisionFor(ctx, a.attributes()); err != nil {
 			reportUnlessDenied(q, err)
 			return
 		}
-		v.Admission = plans.Of(v.q).Admission
+		v.Admission = v.q.Admission
 	}
 	if len(v.GuardInput) == 0 && !v.GuardLacksInput {
 		v.guard = a.ask(ctx, q, exposure.RowInput{JSON: []byte(noInput)})
@@ -206,13 +205,13 @@ func (a *audience) addView(ctx context.Context, s *scope, declared *exposure.Vie
 
 // shownIn returns a view with the columns that it has in a form. Without its fixed filters, it has
 // only those that all views of its entity show, since a filter may be what protects the others.
-func (a *audience) shownIn(v *exposure.View, form plans.AdmissionForm) *exposure.View {
+func (a *audience) shownIn(v *exposure.View, form query.AdmissionForm) *exposure.View {
 	if !form.ForOwnRow {
 		return v
 	}
 	common := v.Copy()
 	for _, other := range exposure.Views(a.shown, v.Entity, row.Name{}) {
-		common.Columns = plans.Narrow(common.Columns, other.Columns)
+		common.Columns = query.NarrowColumns(common.Columns, other.Columns)
 	}
 	return common
 }
@@ -227,14 +226,14 @@ func (a *audience) mayNeedInputOfInclude(ctx context.Context, q *exposure.Query)
 }
 
 // addForm adds the view once more, for the rows that it has only with other inputs.
-func (a *audience) addForm(ctx context.Context, s *scope, declared *exposure.View, form plans.AdmissionForm) {
+func (a *audience) addForm(ctx context.Context, s *scope, declared *exposure.View, form query.AdmissionForm) {
 	form.UsesOtherRules = true
 	d, err := a.w.deciderOf(declared, form).decisionFor(ctx, a.attributes())
 	if err != nil {
 		reportUnlessDenied(declared.Query, err)
 		return
 	}
-	s.conditional = append(s.conditional, &view{View: a.shownIn(declared, form), decision: d, Admission: plans.Of(d.q).Admission, guard: exposure.Undecided})
+	s.conditional = append(s.conditional, &view{View: a.shownIn(declared, form), decision: d, Admission: d.q.Admission, guard: exposure.Undecided})
 }
 
 // reportUnlessDenied reports why a query adds no columns, unless that is a verdict on the actor.
@@ -247,7 +246,7 @@ func reportUnlessDenied(q *exposure.Query, err error) {
 }
 
 // deciderOf returns what compiles the admission of a view.
-func (w *Write) deciderOf(v *exposure.View, form plans.AdmissionForm) *decider {
+func (w *Write) deciderOf(v *exposure.View, form query.AdmissionForm) *decider {
 	d, isKnown := v.Compiled.Load(form)
 	if !isKnown {
 		d, _ = v.Compiled.LoadOrStore(form, w.newDecider(v, form))
@@ -255,7 +254,7 @@ func (w *Write) deciderOf(v *exposure.View, form plans.AdmissionForm) *decider {
 	return d.(*decider)
 }
 
-func (w *Write) newDecider(v *exposure.View, form plans.AdmissionForm) *decider {
+func (w *Write) newDecider(v *exposure.View, form query.AdmissionForm) *decider {
 	return &decider{db: w.db, catalog: w.catalog, define: func(ctx context.Context, described *dbschema.Description) (question, error) {
 		own := v.Query.Definition
 		entity, _ := v.Query.Entity(own.Entity)
@@ -270,7 +269,7 @@ func (w *Write) newDecider(v *exposure.View, form plans.AdmissionForm) *decider 
 		}
 		capacities := map[string]int{}
 		for i := range table.Key {
-			capacities[plans.KeysParam+strconv.Itoa(i)] = plans.MaxKeys
+			capacities[query.KeysParam+strconv.Itoa(i)] = query.MaxKeys
 		}
 		return question{def: def, table: table, capacities: capacities, policy: entity.Policy, admits: v, form: form}, nil
 	}}

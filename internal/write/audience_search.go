@@ -9,8 +9,8 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/query/candidates"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 )
 
@@ -100,7 +100,7 @@ func (queues *trialQueues) putSharedFirst() {
 func (a *audience) readSamples(ctx context.Context, v *view, subjects []*subject, run admitter) ([][][]row.Value, error) {
 	var statements []sqltx.Statement
 	var owners []int
-	var all []plans.Sample
+	var all []query.Sample
 	for i, s := range subjects {
 		reads, err := v.Search.Samples(json.RawMessage(s.key), a.attributes())
 		if err != nil {
@@ -127,7 +127,7 @@ func (a *audience) readSamples(ctx context.Context, v *view, subjects []*subject
 }
 
 // valuesOf returns those of a sample's rows that its policy allows.
-func (a *audience) valuesOf(v *view, sample plans.Sample, rows []row.Row) (values []row.Value) {
+func (a *audience) valuesOf(v *view, sample query.Sample, rows []row.Row) (values []row.Value) {
 	entity, isDeclared := v.Query.Entity(sample.PolicyOf)
 	for _, r := range rows {
 		if sample.PolicyOf == "" || isDeclared && a.passes(entity.Policy, sample.Result, r) {

@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 )
 
@@ -84,7 +83,7 @@ func subjectKey(t *row.Table, valueOf func(column string) json.RawMessage) strin
 		if len(value) == 0 {
 			return ""
 		}
-		key[i] = field{plans.KeyParam + strconv.Itoa(i), marshaled(value)}
+		key[i] = field{query.KeyParam + strconv.Itoa(i), marshaled(value)}
 	}
 	return string(key.encode())
 }
@@ -237,7 +236,7 @@ func (s *subject) hasValue(column string) bool {
 // rowsPerRecord returns how many rows of the view are read to decide about one record.
 func (v *view) rowsPerRecord() int {
 	if v.policy != nil || v.Query.Policy != nil || len(v.GuardInput) > 0 {
-		return plans.MaxParents
+		return query.MaxParents
 	}
 	return 1
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // A mutation has one value of $now, for its require, its rules and its values in all steps. Where a
@@ -21,11 +20,11 @@ import (
 // clockKey is the context key of the time that a requirement was decided by.
 type clockKey struct{}
 
-func readsClock(q *query.Query) bool { return plans.Of(q).ReadsClock }
+func readsClock(q *query.Query) bool { return q.ReadsClock }
 
 // atTime makes the statements of a newly bound query use the time of a write.
 func atTime(b *query.Bound, at time.Time) *query.Bound {
-	plans.Of(b).WriteTime = &at
+	b.WriteTime = &at
 	return b
 }
 

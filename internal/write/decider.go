@@ -23,7 +23,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/internal/write/exposure"
@@ -44,7 +43,7 @@ type question struct {
 	sparse bool
 	// admits is the view whose admission def is compiled to, or nil.
 	admits *exposure.View
-	form   plans.AdmissionForm
+	form   query.AdmissionForm
 }
 
 // decider compiles a question under the present declarations and row-level security. Unlike the
@@ -70,9 +69,9 @@ type declaredQuestion struct {
 	source   secure.Source // its Watcher is nil if the catalog is no engine's
 	compiled *query.Query
 	needs    []rlsplan.Need
-	secured  []string         // the names of all plans that it uses
-	limited  []plans.Read     // see [declaredQuestion.noteLimits]
-	accesses []sqlinfo.Access // those of an admitted query to which the grants of the role apply
+	secured  []string          // the names of all plans that it uses
+	limited  []query.TableRead // see [declaredQuestion.noteLimits]
+	accesses []sqlinfo.Access  // those of an admitted query to which the grants of the role apply
 
 	decisions sync.Map // secure.View to *decision
 }
@@ -85,7 +84,7 @@ type decision struct {
 	// probes means that PostgreSQL is asked about the policies of updates or deletes.
 	probes bool
 	// permit is what the policies of the question's command require.
-	permit plans.Permit
+	permit query.Permit
 	// granted are the columns of an admitted row that the role may read. Nil means all.
 	granted []string
 }
@@ -94,7 +93,7 @@ type decision struct {
 // [query.ErrDefinition] if it does not fit them.
 func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalog, error) {
 	catalog, source := d.declarations(ctx)
-	cache := plans.Of(&catalog).Schema
+	cache := catalog.SchemaCache
 	began, isTogether := ctx.Value(beganKey{}).(time.Time)
 	if !isTogether {
 		began = time.Now()
@@ -116,7 +115,7 @@ func (d *decider) declared(ctx context.Context) (*declaredQuestion, query.Catalo
 			return nil, catalog, err
 		}
 	}
-	plans.Of(&catalog).Sparse = dq.sparse
+	catalog.Sparse = dq.sparse
 	return dq, catalog, nil
 }
 
@@ -130,8 +129,8 @@ func (d *decider) declare(ctx context.Context, dq *declaredQuestion, described *
 	if dq.question, err = d.define(ctx, described); err != nil {
 		return err
 	}
-	plans.Of(&dq.def).Generated = dq.table.Name != plans.NoTable // A require stands alone.
-	plans.Of(&catalog).Sparse = dq.sparse
+	dq.def.Generated = dq.table.Name != query.NoTable // A require stands alone.
+	catalog.Sparse = dq.sparse
 	if err := dq.compile(catalog); err != nil {
 		return err
 	}
@@ -168,11 +167,11 @@ func (dq *declaredQuestion) compile(catalog query.Catalog) (err error) {
 	}
 	dq.noteLimits(catalog, entities)
 	dq.requestAdmission(&catalog)
-	plans.Of(&catalog).Uses = note
-	plans.Of(&catalog).Updates = secure.NoteUpdates(entities, &dq.needs)
+	catalog.Uses = note
+	catalog.Updates = secure.NoteUpdates(entities, &dq.needs)
 	dq.compiled, err = query.CompileWith(dq.def, dq.table, catalog)
 	if err == nil {
-		plans.Of(dq.compiled).Capacities = dq.capacities
+		dq.compiled.Capacities = dq.capacities
 	}
 	for _, need := range dq.needs {
 		dq.secured = append(dq.secured, need.Name)
@@ -250,12 +249,12 @@ func (dq *declaredQuestion) viewOf(ctx context.Context, actor json.RawMessage) (
 func (dq *declaredQuestion) under(view secure.View, declared query.Catalog) (_ *decision, err error) {
 	made := &decision{question: dq.question, view: view}
 	def, catalog := dq.def, view.Catalog(dq.source.Watcher, declared, dq.source.Entities())
-	plans.Of(&catalog).Sparse = dq.sparse
-	plans.Of(&catalog).WholeRows = dq.policy != nil
+	catalog.Sparse = dq.sparse
+	catalog.WholeRows = dq.policy != nil
 	if dq.admits != nil {
 		dq.requestAdmission(&catalog)
 		def = dq.limit(view, &catalog, def)
-		made.granted = plans.Of(&catalog).Granted[dq.admits.Entity]
+		made.granted = catalog.Granted[dq.admits.Entity]
 	}
 	if slices.Contains(dq.secured, def.Entity) {
 		def = view.Definition(def, def.Entity)
@@ -264,13 +263,13 @@ func (dq *declaredQuestion) under(view secure.View, declared query.Catalog) (_ *
 				return nil, err
 			}
 		}
-		def.Visible = plans.Both(def.Visible, made.permit.Condition)
+		def.Visible = query.Both(def.Visible, made.permit.Condition)
 	}
 	made.probes = slices.ContainsFunc(dq.needs, func(need rlsplan.Need) bool { return view.Evaluates(need.Name) })
 	if made.q, err = query.CompileWith(def, dq.table, catalog); err != nil {
 		return nil, err
 	}
-	plans.Of(made.q).Capacities = dq.capacities
+	made.q.Capacities = dq.capacities
 	return made, secure.CheckNegations(made.q, view.Set.Policed)
 }
 
@@ -289,7 +288,7 @@ func (d *decision) bind(input, actor json.RawMessage) (*query.Bound, error) {
 
 // identity returns the one under which the question is asked, or nil if that is Tidewire's own.
 func (d *decision) identity(actor json.RawMessage) *sqlrole.Identity {
-	if !plans.Of(d.q).AsRole() {
+	if !d.q.AsRole() {
 		return nil
 	}
 	return new(d.view.Set.WriteIdentity("", actor))
@@ -381,7 +380,7 @@ func orRejected(yes bool, err error) (bool, error) {
 
 // oneNumber describes the result of SELECT 1.
 func oneNumber(engine row.Engine) *row.Table {
-	return &row.Table{Name: plans.NoTable, Engine: engine, Columns: []row.Column{{Type: row.Type{Kind: row.Int, Engine: engine}}}, Key: []int{0}}
+	return &row.Table{Name: query.NoTable, Engine: engine, Columns: []row.Column{{Type: row.Type{Kind: row.Int, Engine: engine}}}, Key: []int{0}}
 }
 
 // finds reports whether a SELECT 1 returns a row.

@@ -10,7 +10,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // With MayHide, the entity's visible is no part of the rules for the new row. It judges the masked
@@ -133,7 +132,7 @@ func (w *Write) contradicted(p *plan, condition *query.Query) string {
 		if s.now == "" {
 			v, err = valueOf(c.Type, s.literal)
 		}
-		if err == nil && plans.Of(condition).Excludes(s.column, v, s.now == "") {
+		if err == nil && condition.Excludes(s.column, v, s.now == "") {
 			names = append(names, c.Name)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/write/inputs"
 )
 
@@ -50,7 +49,7 @@ func storedExpressions(p *plan) (mistakes []string) {
 func (w *Write) alwaysForbidden(p *plan) []string {
 	columns := w.contradicted(p, p.proposed)
 	// A rule that excludes any key, such as FALSE, is meant to forbid the write.
-	if columns == "" || plans.Of(p.proposed).Excludes(p.table.Key[0], row.IntValue(0), false) {
+	if columns == "" || p.proposed.Excludes(p.table.Key[0], row.IntValue(0), false) {
 		return nil
 	}
 	fix := "change the value or the rule"

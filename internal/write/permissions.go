@@ -19,7 +19,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
@@ -131,7 +130,7 @@ func (p *Permissions) define(ctx context.Context, described *dbschema.Descriptio
 	}
 	switch asked.operation {
 	case Update:
-		def.Visible = plans.Both(cmp.Or(strings.TrimSpace(entity.Update), entity.Write), entity.UpdateCheck+"\n") // a rule may end in a comment
+		def.Visible = query.Both(cmp.Or(strings.TrimSpace(entity.Update), entity.Write), entity.UpdateCheck+"\n") // a rule may end in a comment
 	case Delete:
 		def.Visible = cmp.Or(strings.TrimSpace(entity.Delete), entity.Write)
 	}

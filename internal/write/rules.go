@@ -16,7 +16,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/mutation"
@@ -82,7 +81,7 @@ func (w *Write) compileRules(ctx context.Context, described *dbschema.Descriptio
 		return w.compileRulesWith(ctx, p, catalog)
 	}
 	p.noteEntity(w.entity.Name)
-	plans.Of(&catalog).Uses = p.noteEntity
+	catalog.Uses = p.noteEntity
 	planned := p.policies.Plan(w.entity.Name)
 	asActor := w.secured() && planned.Writes == rlsplan.AsActor && !planned.ExceedsGrants(w.statementOf(p, nil))
 	err := w.compileRulesWith(ctx, p, source.ForWrite(catalog, p.policies, asActor))
@@ -115,7 +114,7 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 				Name: w.name, Where: where, Visible: rule, EntityVisible: visible, Columns: w.entity.Columns, SkipDropped: w.entity.SkipDropped,
 				Every: time.Hour, // any interval makes $now the clock
 			}
-			plans.Of(&def).Generated = true
+			def.Generated = true
 			q, err = query.CompileWith(def, p.table, catalog)
 			compiled[conditions] = q
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -23,7 +22,7 @@ func (w *Write) schemaCache(ctx context.Context) *dbschema.Cache {
 	if w.catalog != nil {
 		catalog = w.catalog(ctx)
 	}
-	return plans.Of(&catalog).Schema
+	return catalog.SchemaCache
 }
 
 // schemaVersion returns a text that changes at most maxAge after any migration.

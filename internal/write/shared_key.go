@@ -10,7 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -27,11 +27,11 @@ func exactColumns(t *row.Table, key []int) exactkey.Columns {
 	return *exactkey.Of(t)
 }
 
-// keyParam names the parameter for one part of a key. The compiler compares a [plans.KeyParam] with
+// keyParam names the parameter for one part of a key. The compiler compares a [query.KeyParam] with
 // the bytes of an exact column.
 func keyParam(t *row.Table, key []int, part int) string {
 	if exactColumns(t, key).Has(key[part]) {
-		return plans.KeyParam + strconv.Itoa(part)
+		return query.KeyParam + strconv.Itoa(part)
 	}
 	return "k" + strconv.Itoa(part)
 }

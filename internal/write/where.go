@@ -12,7 +12,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
@@ -191,16 +190,16 @@ type preparedWhere struct {
 // prepareWhere prepares the conditions of a call before its transaction, because that may need
 // connections and guards. An error waits there, so that a repetition still gets its stored answer.
 func (a *audience) prepareWhere(ctx context.Context) context.Context {
-	isOpen := func(v *exposure.View, suffices func(*plans.Admission) bool) bool {
+	isOpen := func(v *exposure.View, suffices func(*query.Admission) bool) bool {
 		s := &scope{keepsFilters: true}
-		a.addView(ctx, s, v, plans.AdmissionForm{})
+		a.addView(ctx, s, v, query.AdmissionForm{})
 		return len(s.open) > 0 || slices.ContainsFunc(s.conditional, func(v *view) bool {
 			return v.whereDecides && v.guard == exposure.Allowed && suffices(v.Admission)
 		})
 	}
 	isAllowed := func(v *exposure.View) bool {
 		s := &scope{keepsFilters: true}
-		a.addView(ctx, s, v, plans.AdmissionForm{})
+		a.addView(ctx, s, v, query.AdmissionForm{})
 		// A guard that needs the input of a row cannot be asked here.
 		return len(s.open) > 0 || slices.ContainsFunc(s.conditional, func(v *view) bool {
 			return v.guard == exposure.Allowed || len(v.GuardInput) > 0

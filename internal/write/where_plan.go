@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 )
 
@@ -31,7 +30,7 @@ type matcher struct {
 type compiledWhere struct {
 	*query.Query
 	of    *declaredQuestion
-	reads []plans.Read // of its subqueries
+	reads []query.TableRead // of its subqueries
 }
 
 // parseWhere notes the parameters that the condition reads.
@@ -97,13 +96,13 @@ func (m *matcher) prepare(ctx context.Context) (*compiledWhere, error) {
 		return last, nil
 	}
 	c := &compiledWhere{of: declared}
-	plans.Of(&catalog).Limit = func(read plans.Read) plans.Limit {
+	catalog.Limit = func(read query.TableRead) query.PolicyLimit {
 		c.reads = append(c.reads, read)
-		return plans.Limit{}
+		return query.PolicyLimit{}
 	}
 	def := declared.def
 	def.EntityVisible = ""
-	plans.Of(&def).Generated = false
+	def.Generated = false
 	if c.Query, err = query.CompileWith(def, declared.table, catalog); err != nil {
 		return nil, err
 	}
@@ -123,17 +122,17 @@ var errExposes = fmt.Errorf("%w: where", query.ErrDefinition)
 // since those are asked for each call.
 func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 	var unknown error
-	isOpen := func(v *exposure.View, suffices func(*plans.Admission) bool) bool {
+	isOpen := func(v *exposure.View, suffices func(*query.Admission) bool) bool {
 		if v.Query == nil || isPlain(v) {
 			return true
 		}
-		d := w.newDecider(v, plans.AdmissionForm{}) // The node's own writes may have another catalog.
+		d := w.newDecider(v, query.AdmissionForm{}) // The node's own writes may have another catalog.
 		declared, _, err := d.declared(ctx)
 		if err != nil {
 			unknown = err
 			return false
 		}
-		admission := plans.Of(declared.compiled).Admission
+		admission := declared.compiled.Admission
 		return suffices(admission) && v.Query.Policy == nil && len(admission.GuardInput) == 0
 	}
 	isAllowed := func(*exposure.View) bool { return true }
@@ -146,13 +145,13 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 }
 
 // openness reports whether the caller gets a view, and whether its conditions leave enough rows.
-type openness func(v *exposure.View, suffices func(*plans.Admission) bool) bool
+type openness func(v *exposure.View, suffices func(*query.Admission) bool) bool
 
 // hasAllRows reports whether a view lacks only rows that no input selects.
-func hasAllRows(a *plans.Admission) bool { return a.OnlyInputs() }
+func hasAllRows(a *query.Admission) bool { return a.OnlyInputs() }
 
 // isSameForAll reports whether a view has rows, and at most filters them alike for all its users.
-func isSameForAll(a *plans.Admission) bool { return a.OnlyInputs() || !a.Personal && !a.Never }
+func isSameForAll(a *query.Admission) bool { return a.OnlyInputs() || !a.Personal && !a.Never }
 
 // checkExposure fails if the count could reveal a row or a column that no query shows.
 // isAllowed reports whether the caller may get any rows of a view.
@@ -161,7 +160,7 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 	if err != nil {
 		return err
 	}
-	w, uses := m.write, plans.Of(c.Query).Uses()
+	w, uses := m.write, c.Query.Uses()
 	hasRule := strings.TrimSpace(w.entity.Visible) != "" || w.secured()
 	isForAllUsers := func(v *exposure.View) bool { return isOpen(v, hasAllRows) }
 	if !hasRule && !uses.Actor && !slices.ContainsFunc(exposure.Views(shown, w.entity.Name, w.table), isForAllUsers) {
@@ -204,7 +203,7 @@ func (m *matcher) checkExposure(ctx context.Context, shown *exposure.Columns, is
 func isTotal(v *exposure.View) bool { return v.Query != nil && v.Query.Definition.Derived() }
 
 // entitiesOf returns those through which the condition may read a column. A set has none.
-func (c *compiledWhere) entitiesOf(probed plans.ProbedColumn) (entities []string) {
+func (c *compiledWhere) entitiesOf(probed query.ProbedColumn) (entities []string) {
 	if probed.Own {
 		return []string{c.Definition.Entity}
 	}

@@ -218,7 +218,7 @@ var accessors = []string{
 	"clients.WritesOf", "committed.ServiceOf", "exactkey.Of",
 	"exposure.GuardInputsOf", "exposure.GuardIsPublicOf", "exposure.NarrowedOf", "exposure.ResponderOf",
 	"health.Of", "inputs.RulesOf", "livehooks.Of",
-	"logbatch.AppenderOf", "logs.AnnexesOf", "mutation.narrowedOf", "objectlog.LinkOf", "offered.By", "plans.Of",
+	"logbatch.AppenderOf", "logs.AnnexesOf", "mutation.narrowedOf", "objectlog.LinkOf", "offered.By", "query.Of",
 	"requests.LinksOf", "resultcost.ListerOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",
 	"timeformat.ObserverOf",
 }

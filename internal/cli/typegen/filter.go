@@ -6,15 +6,14 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/offered"
 )
 
 // choiceFields returns the members filter and sort of a query's input, if it declares them.
 func (t *typeModel) choiceFields(q *query.Query) (members []string) {
-	if len(offered.By(q).Columns) > 0 {
+	if len(q.FilterColumns()) > 0 {
 		members = append(members, "filter?: "+t.filterType(q))
 	}
-	if names := slices.Sorted(maps.Keys(offered.By(q).Sorts)); len(names) > 0 {
+	if names := slices.Sorted(maps.Keys(q.Sorts())); len(names) > 0 {
 		for i, name := range names {
 			names[i] = t.spell(name)
 		}
@@ -41,7 +40,7 @@ func ownFilterColumns(q *query.Query) map[string]any {
 		return nil
 	}
 	columns := map[string]any{}
-	for _, c := range offered.By(q).Columns {
+	for _, c := range q.FilterColumns() {
 		if c.Include == "" {
 			columns[c.Column.Name] = c.Described
 		}
@@ -52,7 +51,7 @@ func ownFilterColumns(q *query.Query) map[string]any {
 // filterType returns the type of the input filter.
 func (t *typeModel) filterType(q *query.Query) string {
 	columns := map[string][]string{} // by include
-	for _, c := range offered.By(q).Columns {
+	for _, c := range q.FilterColumns() {
 		columns[c.Include] = append(columns[c.Include], t.filterField(entityOf(q, c.Include), c.Column))
 	}
 	arguments := objectOf(columns[""])

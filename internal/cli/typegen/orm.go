@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/offered"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/internal/write"
@@ -198,10 +197,10 @@ func (t *typeModel) queryNames(q *query.Query) string {
 	for _, p := range q.InputParams() {
 		input.add(p.Name, p.Type)
 	}
-	for _, c := range offered.By(q).Columns {
+	for _, c := range q.FilterColumns() {
 		columns.within(c.Include).add(c.Name, c.Type)
 	}
-	for name := range offered.By(q).Sorts {
+	for name := range q.Sorts() {
 		if include, column, isIncluded := strings.Cut(name, "."); isIncluded {
 			columns.within(include).add(column, row.Type{})
 		} else {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/offered"
 	"github.com/tidewire/tidewire/internal/server/config"
 )
 
@@ -18,7 +17,7 @@ type template struct {
 	// Filter has the query's own columns that a filter may test. It is nil without that key.
 	Filter map[string]any `json:"filter,omitzero"`
 	// Sort has the ascending order for each name that a sort may use.
-	Sort map[string]any `json:"sort,omitempty"`
+	Sort map[string]query.OfferedSort `json:"sort,omitempty"`
 	// Shape is nil if the definition has it as an option of its own.
 	Shape *live.Shape `json:"shape,omitempty"`
 }
@@ -37,7 +36,7 @@ func templateOf(q *query.Query, c config.Query, hasShape bool) *template {
 		}
 	}
 	t.Filter = ownFilterColumns(q)
-	t.Sort = offered.By(q).Sorts
+	t.Sort = q.Sorts()
 	if !hasShape {
 		t.Shape = &shape
 	}

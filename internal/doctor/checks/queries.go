@@ -11,8 +11,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/query/advise"
-	"github.com/tidewire/tidewire/internal/query/offered"
-	"github.com/tidewire/tidewire/internal/query/rulecost"
 	"github.com/tidewire/tidewire/internal/rls"
 	"github.com/tidewire/tidewire/internal/server"
 )
@@ -42,7 +40,7 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 		for _, line := range advise.Plan(q) {
 			x.detail("%s", line)
 		}
-		if choices := offered.By(q).Rereads(); choices != nil {
+		if choices := q.RereadChoices(); choices != nil {
 			x.detail("re-run if it uses %s", strings.Join(choices, "; "))
 		}
 	}
@@ -60,14 +58,14 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 			fmt.Sprintf("query %q: cannot check indexes: %v", name, err),
 			"check that the database is available and its schema matches the query")
 	}
-	isBounded := func(g rulecost.Growth) bool { return unique().identify(g.Table, g.Pinned) || x.refersToParent(ctx, g) }
+	isBounded := func(g query.Growth) bool { return unique().identify(g.Table, g.Pinned) || x.refersToParent(ctx, g) }
 	x.found(advisor.Growth(q, isBounded)...)
 	x.advise(name, found)
 }
 
 // refersToParent reports whether the link of a table holds keys of the table that leads to it. Its
 // value then names one row and not a tenant, as with ancestors.page = pages.parent.
-func (x *examination) refersToParent(ctx context.Context, g rulecost.Growth) bool {
+func (x *examination) refersToParent(ctx context.Context, g query.Growth) bool {
 	readKeys := server.ForeignKeyReader(ctx, x.db)
 	if g.Parent == nil || readKeys == nil {
 		return false

@@ -12,23 +12,20 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Form is the read of one input, in the form in which a statement can combine it with others.
 type Form struct {
 	// Many has the input's arguments. Inputs with the same SQL can share a statement.
 	query.Many
-	branch *plans.Branch // nil unless that statement is a union
+	branch *query.Branch // nil unless that statement is a union
 }
 
 // FormOf returns the read of at most limit rows. ok is false if it is best done alone.
 func FormOf(b *query.Bound, limit int) (_ Form, ok bool) {
-	if branchOf := plans.Of(b.Query).Branch; branchOf != nil {
-		if branch, ok := branchOf(b, limit); ok {
-			sql := branch.Rows + " LIMIT " + strconv.Itoa(branch.Limit)
-			return Form{query.Many{SQL: sql, Args: branch.Args}, &branch}, true
-		}
+	if branch, ok := b.Branch(limit); ok {
+		sql := branch.Rows + " LIMIT " + strconv.Itoa(branch.Limit)
+		return Form{query.Many{SQL: sql, Args: branch.Args}, &branch}, true
 	}
 	many, ok := b.Many(limit)
 	return Form{Many: many}, ok
@@ -37,7 +34,7 @@ func FormOf(b *query.Bound, limit int) (_ Form, ok bool) {
 // Statement reads for many inputs. The caller numbers the inputs.
 type Statement struct {
 	batch  feed.Batch
-	branch *plans.Branch // see [Form]
+	branch *query.Branch // see [Form]
 	inputs [][]int       // for each element of batch.Args, the inputs that have these arguments
 	byArgs map[string]int
 }
@@ -114,7 +111,7 @@ func (st *Statement) Count() int { return (len(st.inputs) + st.partSize() - 1) /
 // Alone returns the context for a statement that reads a query for one input. A statement for many
 // inputs can stay prepared, because no plan knows their arguments.
 func Alone(ctx context.Context, q *query.Query) context.Context {
-	if !plans.Of(q).Unprepared {
+	if !q.Unprepared {
 		return ctx
 	}
 	work := lanes.WorkOf(ctx)

@@ -10,7 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/plans"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // A database without array parameters reads for many inputs by repeating the read of one:
@@ -29,13 +29,13 @@ const (
 )
 
 // branchesPerUnion returns how many inputs of a branch one statement takes.
-func branchesPerUnion(b plans.Branch) int {
+func branchesPerUnion(b query.Branch) int {
 	fitting := min(max(maxUnionArgs/(len(b.Args)+1), 1), maxBranches)
 	return 1 << (bits.Len(uint(fitting)) - 1)
 }
 
 // union returns the batch that reads a branch once for each list of arguments.
-func union(table *row.Table, b plans.Branch, inputs [][]any) feed.Batch {
+func union(table *row.Table, b query.Branch, inputs [][]any) feed.Batch {
 	batch := feed.Batch{Table: table, Args: make([][]any, len(inputs))}
 	tokens := sqltext.Significant(b.Rows, sqltext.DialectOf(table.Engine))
 	var sql strings.Builder

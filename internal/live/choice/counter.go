@@ -11,7 +11,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/oldrows"
 	"github.com/tidewire/tidewire/internal/live/route"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Counter has the totals of one query whose rule has proofs, such as "my visible tasks by status".
@@ -29,7 +28,7 @@ type Counter struct {
 	oldRows   *oldrows.Store
 	releases  []func()
 	byColumns *route.Index[Total]
-	narrowed  bool  // see [plans.Choice.Narrowed]
+	narrowed  bool  // see [query.Choice.Narrowed]
 	ruled     []int // the columns of the counted table that the rule reads
 
 	running, next *Count // either may be nil
@@ -89,16 +88,16 @@ type Delta struct {
 // Version is a row with its proofs. Row is nil if it does not exist, or no total can count it.
 type Version struct {
 	Row    row.Row
-	Proofs *plans.Evidence
+	Proofs *query.Evidence
 	// Partial means that a proof has more rows than are read.
 	Partial bool
 }
 
 // NewCounter returns a counter without totals. The caller closes it.
-func NewCounter(p *plans.Proved[query.Query], oldRows *oldrows.Store, out TotalReceiver) *Counter {
+func NewCounter(p *query.Proved, oldRows *oldrows.Store, out TotalReceiver) *Counter {
 	c := &Counter{directory: newDirectory(p), out: out, oldRows: oldRows, narrowed: p.Choice.Narrowed}
 	c.byColumns = route.New[Total](c.q.Table)
-	c.ruled = plans.Of(c.q).RuleColumns()
+	c.ruled = c.q.RuleColumns()
 	for _, q := range c.queries() {
 		c.releases = append(c.releases, oldRows.Need(q.Table, q.Reads))
 	}
@@ -126,7 +125,7 @@ func (c *Counter) Close() {
 }
 
 // NewTotal returns a total for [Counter.Add], from the actor's own rows. It needs no lock.
-func NewTotal(owner any, p *plans.Proved[query.Query], own *depend.Tracker) (t *Total, err error) {
+func NewTotal(owner any, p *query.Proved, own *depend.Tracker) (t *Total, err error) {
 	t = &Total{Owner: owner}
 	t.list, err = NewList(t, p, own)
 	if err != nil {

@@ -9,14 +9,13 @@ import (
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/live/route"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // directory files the results of one query under their actors' own values, and finds those to which
 // a row of the query's table or of a proof matters.
 type directory struct {
 	q      *query.Query // with the proofs
-	filter *query.Bound // see [plans.Choice.Filter]
+	filter *query.Bound // see [query.Choice.Filter]
 
 	tables   []*proofTable
 	anchored bool   // some table is an anchor
@@ -26,7 +25,7 @@ type directory struct {
 
 // proofTable is one table of the rule.
 type proofTable struct {
-	*plans.Grant[query.Nested]
+	*query.Grant
 	filing // by the conditions under which one of its rows matters to a list
 	proof  *query.Nested
 }
@@ -47,7 +46,7 @@ type List struct {
 	anchored   bool // no row enters it without an anchor
 }
 
-func newDirectory(p *plans.Proved[query.Query]) directory {
+func newDirectory(p *query.Proved) directory {
 	d := directory{q: p.Includes, lists: map[*List]struct{}{}}
 	d.filter, _ = p.Choice.Filter.Bind(noInput.Input) // It has no parameter that could be wrong.
 	for i, n := range proofsOf(p) {
@@ -61,15 +60,15 @@ func newDirectory(p *plans.Proved[query.Query]) directory {
 
 var noInput = &query.Bound{Input: query.Input{Text: "{}"}}
 
-func grantOf(n *query.Nested) *plans.Grant[query.Nested] {
-	if proof := plans.Of(n).Proof; proof != nil {
+func grantOf(n *query.Nested) *query.Grant {
+	if proof := n.Proof; proof != nil {
 		return proof.Grant
 	}
 	return nil
 }
 
 // proofsOf returns the proofs of the lists' own rule, in the order of their watches.
-func proofsOf(p *plans.Proved[query.Query]) []*query.Nested {
+func proofsOf(p *query.Proved) []*query.Nested {
 	all := slices.Clone(p.Includes.AllNested())
 	all = slices.DeleteFunc(all, func(n *query.Nested) bool { return grantOf(n) == nil })
 	slices.SortFunc(all, func(a, b *query.Nested) int { return grantOf(a).Watch - grantOf(b).Watch })
@@ -77,7 +76,7 @@ func proofsOf(p *plans.Proved[query.Query]) []*query.Nested {
 }
 
 // NewList returns a list for [Router.Add], from the actor's own rows. It needs no lock.
-func NewList(owner any, p *plans.Proved[query.Query], own *depend.Tracker) (*List, error) {
+func NewList(owner any, p *query.Proved, own *depend.Tracker) (*List, error) {
 	l := &List{Owner: owner}
 	routing := p.Choice.Routing
 	sets, withoutAnchors := own.SetsOf(routing), own.SetsOf(routing)
@@ -156,12 +155,12 @@ func mayMatch(b *query.Bound, r row.Row) bool {
 }
 
 // appendNamed appends the lists that the anchors among the proofs of a row name.
-func (d *directory) appendNamed(found []*List, e *plans.Evidence) []*List {
+func (d *directory) appendNamed(found []*List, e *query.Evidence) []*List {
 	for _, t := range d.tables {
 		if !t.Anchor {
 			continue
 		}
-		for _, anchor := range e.Sources[plans.Of(t.proof).Proof.Source].Rows {
+		for _, anchor := range e.Sources[t.proof.Proof.Source].Rows {
 			found = d.appendMatching(found, t.filing, anchor)
 		}
 	}

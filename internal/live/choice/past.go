@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // proofID names the rows of one proof that have the same values in its links.
@@ -46,7 +45,7 @@ type proofRows struct {
 func newProofRows(q *query.Query) proofRows {
 	p := proofRows{q: q, read: map[proofID][]row.Row{}, lacking: map[proofID]row.Row{}}
 	for _, n := range q.AllNested() {
-		p.sources = max(p.sources, plans.Of(n).Proof.Source+1)
+		p.sources = max(p.sources, n.Proof.Source+1)
 	}
 	return p
 }
@@ -128,16 +127,16 @@ func (p *past) counted(key row.Value, otherwise row.Row) row.Row {
 // prove returns a counted row with its proofs. If one has too many rows or is yet to be read, none
 // of them is complete, since it may lead to further rows of the others.
 func (p *past) prove(r row.Row) Version {
-	e := &plans.Evidence{Sources: make([]plans.ProofRows, p.proofs.sources)}
+	e := &query.Evidence{Sources: make([]query.ProofRows, p.proofs.sources)}
 	complete := p.gather(e, p.proofs.q, r)
 	for _, n := range p.proofs.q.AllNested() {
-		e.Sources[plans.Of(n).Proof.Source].Complete = complete
+		e.Sources[n.Proof.Source].Complete = complete
 	}
 	return Version{Row: r, Proofs: e, Partial: !complete}
 }
 
 // gather adds the proofs below a row of q, and reports whether those are all.
-func (p *past) gather(e *plans.Evidence, q *query.Query, parent row.Row) (complete bool) {
+func (p *past) gather(e *query.Evidence, q *query.Query, parent row.Row) (complete bool) {
 	complete = true
 	for _, n := range q.Nested {
 		id, linked := idOf(n, parent, parentColumn)
@@ -153,7 +152,7 @@ func (p *past) gather(e *plans.Evidence, q *query.Query, parent row.Row) (comple
 			_, changed := p.changed[changedID{n, n.Query.Table.KeyOf(r)}]
 			return changed
 		})
-		source := &e.Sources[plans.Of(n).Proof.Source]
+		source := &e.Sources[n.Proof.Source]
 		for _, r := range append(rows, p.restored[id]...) {
 			source.Rows = append(source.Rows, r)
 			below := p.gather(e, n.Query, r)

@@ -38,7 +38,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/live/oldrows"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Router has the lists of one query.
@@ -65,7 +64,7 @@ type Receiver interface {
 }
 
 // NewRouter returns a router without lists. oldRows may be nil. The caller closes it.
-func NewRouter(p *plans.Proved[query.Query], store *nest.Store, oldRows *oldrows.Store, out Receiver) *Router {
+func NewRouter(p *query.Proved, store *nest.Store, oldRows *oldrows.Store, out Receiver) *Router {
 	r := &Router{directory: newDirectory(p), store: store, out: out}
 	for _, t := range r.tables {
 		if t.Negated && oldRows != nil {
@@ -96,7 +95,7 @@ func (r *Router) appendAnchored(found []*List, changed row.Row) (_ []*List, know
 	if !r.hasLinks(changed) {
 		return r.appendAll(found), true
 	}
-	coverage := r.store.Prove(r.q, changed, func(e *plans.Evidence) { found = r.appendNamed(found, e) })
+	coverage := r.store.Prove(r.q, changed, func(e *query.Evidence) { found = r.appendNamed(found, e) })
 	if coverage == nest.Overflow {
 		found = r.appendAll(found)
 	}

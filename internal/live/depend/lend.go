@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // An actor's results and row guards all depend on the same memberships, and colleagues on the same
@@ -114,14 +113,13 @@ func (loan *Loan) fill(w *watcher, most int) bool {
 // reports their changes. Some watchers also keep the rows that have left them.
 func (w *watcher) lendable() bool {
 	stored := w.Query.Table.Schema != ""
-	return stored && plans.Of(w.Query).Implies != nil && !w.Guarded && !w.Statement && !w.tracker.aggregates(w.Watch)
+	return stored && w.Query.Timeless && !w.Guarded && !w.Statement && !w.tracker.aggregates(w.Watch)
 }
 
 // find returns the watcher with the fewest rows among those that have all rows of w, and that the
 // caller accepts. It returns nil if there is none.
 func (l *Lender) find(w *watcher, accepts func(*watcher) bool) (best *watcher) {
 	sample := w.sample()
-	implies := plans.Of(w.Query).Implies
 	for _, r := range l.routers {
 		x := r.tables[w.Query.Table.Identity()][w.Query.Table]
 		if x == nil {
@@ -132,7 +130,7 @@ func (l *Lender) find(w *watcher, accepts func(*watcher) bool) (best *watcher) {
 			for o := range x.postings.some(x.postingOf(on, sample, none), maxCandidates) {
 				exact := o.offer.made >= l.reset && !o.offer.lossy && o.rows != nil
 				smaller := best == nil || len(o.rows) < len(best.rows)
-				if exact && smaller && accepts(o) && o.lendable() && o.readsAllOf(w) && implies(w.bound, o.bound) {
+				if exact && smaller && accepts(o) && o.lendable() && o.readsAllOf(w) && w.bound.Implies(o.bound) {
 					best = o
 				}
 			}

@@ -11,7 +11,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/live/batch"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // MaxWatchedBytes bounds the rows that a read keeps of one inner table for one tracker. With more,
@@ -120,7 +119,7 @@ func (t *Tracker) sinkOf(watchers []*watcher, bit uint64, maxRows int) rowstream
 
 // maxRows returns the most rows that the tracker keeps for a watch.
 func (t *Tracker) maxRows(w *query.Watch) int {
-	isReplaceable := w.Statement || t.aggregates(w) && !plans.Of(w.Query).Narrows
+	isReplaceable := w.Statement || t.aggregates(w) && !w.Query.Narrows
 	switch {
 	case !w.Selective:
 		return sqlinfo.MaxCommonRows

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/live/verify"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Verify adds the tracker's rows to a batch, under its owner.
@@ -19,7 +18,7 @@ func (t *Tracker) Verify(b *verify.Batch) {
 		for _, r := range w.rows {
 			b.Granting(t.Owner, w.Query, r)
 		}
-		if plans.Of(w.Query).Negated {
+		if w.Query.Negated {
 			b.Exhaustive(t.Owner, w.bound, slices.Collect(maps.Values(w.rows)))
 		}
 	}

@@ -23,7 +23,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Verdict is the value of a gate.
@@ -43,16 +42,16 @@ type Gate struct {
 	Tracker *depend.Tracker
 	// Checks is nil unless the gate was read as open.
 	Checks Checks
-	// Wide makes [Load] read [plans.Split.WideChecks]. Gates that are read together agree in it.
+	// Wide makes [Load] read [query.Split.WideChecks]. Gates that are read together agree in it.
 	Wide bool
 
-	split  *plans.Split[query.Query]
+	split  *query.Split
 	input  query.Input
 	pinned row.Row
 }
 
 // New returns a gate for [Load]. owner becomes that of its tracker.
-func New(owner any, split *plans.Split[query.Query], in query.Input) (*Gate, error) {
+func New(owner any, split *query.Split, in query.Input) (*Gate, error) {
 	bound, err := split.Gate.Bind(in)
 	if err != nil {
 		return nil, err
@@ -129,4 +128,4 @@ func (g *Gate) own() Verdict {
 
 // Revoked reports whether an access rule closes the gate by the inner rows that are known. An
 // outdated tracker lacks the rows that a new row leads to, so the next read may open it again.
-func (g *Gate) Revoked() bool { return plans.Of(g.split.Gate).Restricted && g.own() == Closed }
+func (g *Gate) Revoked() bool { return g.split.Gate.Restricted && g.own() == Closed }

@@ -52,7 +52,7 @@ func (c *change) keep(q *query.Query) {
 
 // apply applies a change of an include's related table or junction. One table may be both.
 func (s *Store) apply(inc *include, ch *feed.Change) {
-	if j := inc.plan.Junction; j != nil {
+	if j := inc.Junction; j != nil {
 		if c, ok := s.changeOf(inc, j.Rows.Query, ch); ok {
 			s.applyJunction(inc, c)
 		}
@@ -70,7 +70,7 @@ func (s *Store) changeOf(inc *include, q *query.Query, ch *feed.Change) (c chang
 	}
 	c, fits := changeIn(q.Table, ch)
 	if !fits || ch.Old == nil && ch.New == nil {
-		if ch.Op == feed.Truncate && inc.plan.Proof != nil { // Results revoke by their retired proofs.
+		if ch.Op == feed.Truncate && inc.Proof != nil { // Results revoke by their retired proofs.
 			for _, emptied := range inc.allCells() {
 				s.deleteMembers(emptied)
 			}
@@ -154,7 +154,7 @@ func (s *Store) applyRelated(inc *include, c change) {
 // That is cheaper to find out than whether the row meets its conditions.
 func (c *cell) mayTake(r row.Row) bool {
 	g, inc := c.group, c.level.include
-	unused := c.level.retired && inc.plan.Proof == nil // A new row of a proof can revoke.
+	unused := c.level.retired && inc.Proof == nil // A new row of a proof can revoke.
 	if g.stale || unused {
 		return false
 	}
@@ -204,7 +204,7 @@ func (s *Store) noteChanges(c *cell, changes ...Change) {
 
 // candidates returns the cells to which a row of the related table may belong, each once.
 func (inc *include) candidates(r row.Row) []*cell {
-	if inc.plan.Junction == nil {
+	if inc.Junction == nil {
 		if key, known := inc.linkOf(r); known {
 			return inc.byLink.list(key)
 		}
@@ -235,7 +235,7 @@ func (c *cell) accepts(r row.Row) query.Truth {
 	if verdict == query.False { // The rules cost more.
 		return verdict
 	}
-	if inc.Through && (inc.plan.Junction == nil || inc.unlinked[c]) {
+	if inc.Through && (inc.Junction == nil || inc.unlinked[c]) {
 		verdict = query.Unknown
 	}
 	return min(verdict, c.scope.sets.Match(r))
@@ -245,11 +245,11 @@ func (c *cell) accepts(r row.Row) query.Truth {
 func (c *cell) pairsWith(r row.Row) query.Truth {
 	inc := c.level.include
 	switch {
-	case inc.linksSuffice || inc.Through && !inc.plan.ReadsParent:
+	case inc.linksSuffice || inc.Through && !inc.ReadsParent:
 		return query.True
 	case !r.Complete(inc.Query.Filter):
 		return query.Unknown
-	case !inc.plan.Decided:
+	case !inc.Decided:
 		return min(query.Unknown, c.relates(r))
 	}
 	return c.relates(r)
@@ -342,7 +342,7 @@ func (s *Store) subtract(inc *include, old row.Row) {
 
 // locates reports whether a row has the values by which its cells are found.
 func (inc *include) locates(r row.Row) bool {
-	if inc.plan.Junction != nil {
+	if inc.Junction != nil {
 		return inc.targetOf(r).Kind() != row.Absent
 	}
 	_, known := inc.linkOf(r)

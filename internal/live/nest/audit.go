@@ -10,7 +10,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Audit compares some cells with the database. It reads them into a draft, like a [Fetch], but no
@@ -155,7 +154,7 @@ func (c *cell) rootQuery() *query.Query {
 // changesOnlyByWrites reports whether the feed announces every change of a query's includes. For
 // other queries, a difference is no fault.
 func changesOnlyByWrites(q *query.Query) bool {
-	clock := plans.Of(q).Clock
+	clock := q.Clock
 	return q.Definition.Every == 0 && !q.Audited() && (clock == nil || !clock.InIncludes)
 }
 

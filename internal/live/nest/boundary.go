@@ -4,22 +4,22 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // Boundary returns the first time at which the clock may change a group that the tree has had. The
 // tree may be nil.
-func (t *Tree) Boundary() plans.Boundary {
+func (t *Tree) Boundary() query.Boundary {
 	if t == nil {
-		return plans.Boundary{}
+		return query.Boundary{}
 	}
 	return t.boundary
 }
 
 // BoundaryAfter returns the first boundary of the present groups after a time. The tree may be nil.
-func (t *Tree) BoundaryAfter(after time.Time) plans.Boundary {
+func (t *Tree) BoundaryAfter(after time.Time) query.Boundary {
 	if t == nil || !t.readsClock() {
-		return plans.Boundary{}
+		return query.Boundary{}
 	}
 	search := boundarySearch{after: after, seen: map[*scope]bool{}}
 	for g := range t.groups.all() {
@@ -42,7 +42,7 @@ func (t *Tree) noteBoundaries(groups []*Group) {
 }
 
 func (t *Tree) readsClock() bool {
-	clock := plans.Of(t.query).Clock
+	clock := t.query.Clock
 	return clock != nil && clock.InIncludes
 }
 
@@ -50,7 +50,7 @@ func (t *Tree) readsClock() bool {
 type boundarySearch struct {
 	after time.Time // zero means the time at which each group's scope was read
 	seen  map[*scope]bool
-	first plans.Boundary
+	first query.Boundary
 }
 
 func (s *boundarySearch) visit(g *Group) {
@@ -63,15 +63,15 @@ func (s *boundarySearch) visit(g *Group) {
 		}
 	}
 	n := g.cell.nested()
-	clock := plans.Of(n.Query).Clock
+	clock := n.Query.Clock
 	if clock == nil || g.scope == nil { // Without a scope, the group has yet to be read.
 		return
 	}
 	sets, after := g.scope.loaded, s.after
 	if after.IsZero() {
-		after = plans.Of(sets).ReadAt
+		after = sets.ReadAt
 	}
-	if ofScope := plans.Of(sets.Query()).Clock; ofScope != nil && !s.seen[g.scope] {
+	if ofScope := sets.Query().Clock; ofScope != nil && !s.seen[g.scope] {
 		s.seen[g.scope] = true
 		s.first = s.first.Or(ofScope.OfInnerRows(sets, after))
 	}

@@ -85,7 +85,7 @@ func (s *Store) cellOf(n *nested, depth int, in inputs, parent row.Row, born boo
 		return c
 	}
 	c := s.newCell(l, key, parent)
-	if born && l.include.plan.Owned && s.anyParentScope(l) != nil {
+	if born && l.include.Owned && s.anyParentScope(l) != nil {
 		s.setScope(c, l.scope)
 		c.group.stale = false
 		s.enqueue(c, true)
@@ -182,7 +182,7 @@ func (s *Store) insertMember(c *cell, at int, m *member) {
 			lower.cell.uppers.add(c)
 		}
 	}
-	if l.include.plan.Junction != nil {
+	if l.include.Junction != nil {
 		if l.targets == nil {
 			l.targets = map[row.Value]target{}
 		}
@@ -217,7 +217,7 @@ func (s *Store) unindex(c *cell, m *member) {
 			s.released = append(s.released, lower.cell)
 		}
 	}
-	if l.include.plan.Junction == nil {
+	if l.include.Junction == nil {
 		return
 	}
 	value := l.include.targetOf(m.row)

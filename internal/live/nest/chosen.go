@@ -6,10 +6,9 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
-// This file decides the rows of a result whose own rule has proofs: see [plans.Choice].
+// This file decides the rows of a result whose own rule has proofs: see [query.Choice].
 
 // Chooses reports whether the result's own rule has proofs. The tree may be nil.
 func (t *Tree) Chooses() bool { return t != nil && slices.ContainsFunc(t.query.Nested, provesOwnRule) }
@@ -33,7 +32,7 @@ func ownProofs(q *query.Query, r row.Row, find func(groupID) *Group) Related {
 func (t *Tree) Match(sets *query.Sets, r row.Row) (verdict query.Truth, overflow bool) {
 	e := newEvidence()
 	defer e.free()
-	e.gather(t.query, ownProofs(t.query, r, t.lookup), plans.OwnRule, nil)
+	e.gather(t.query, ownProofs(t.query, r, t.lookup), query.OwnRule, nil)
 	return e.match(sets, r), e.overflow
 }
 
@@ -52,7 +51,7 @@ func (t *Tree) Denial(before, now *query.Sets) func(shown, latest row.Row) bool 
 		return func(shown, latest row.Row) bool { return Denied(revocation, now, shown, latest) }
 	}
 	e := &evidence{}
-	plans.Of(now).Evidence = &e.Evidence
+	now.Evidence = &e.Evidence
 	revocation := now.RevokedSince(before)
 	find := func(id groupID) *Group { return cmp.Or(t.Rules.Present[id], t.lookup(id)) }
 	return func(shown, latest row.Row) bool {
@@ -60,7 +59,7 @@ func (t *Tree) Denial(before, now *query.Sets) func(shown, latest row.Row) bool 
 		if latest == nil {
 			decided = shown
 		}
-		e.gather(t.query, ownProofs(t.query, decided, find), plans.OwnRule, nil)
+		e.gather(t.query, ownProofs(t.query, decided, find), query.OwnRule, nil)
 		if e.unread || e.overflow {
 			return revocation.Row(shown, latest)
 		}
@@ -80,7 +79,7 @@ const (
 
 // Prove calls use with the present proofs of a row of q, if the store has all their rows. The
 // evidence is valid during the call.
-func (s *Store) Prove(q *query.Query, r row.Row, use func(*plans.Evidence)) Coverage {
+func (s *Store) Prove(q *query.Query, r row.Row, use func(*query.Evidence)) Coverage {
 	e := newEvidence()
 	defer e.free()
 	find := func(id groupID) *Group {
@@ -91,7 +90,7 @@ func (s *Store) Prove(q *query.Query, r row.Row, use func(*plans.Evidence)) Cove
 		s.idle.refresh(c, s.round)
 		return c.group
 	}
-	e.gather(q, ownProofs(q, r, find), plans.OwnRule, nil)
+	e.gather(q, ownProofs(q, r, find), query.OwnRule, nil)
 	switch {
 	case e.overflow:
 		return Overflow

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // maxSiblings bounds the cells whose conditions are compared with that of a new one.
@@ -17,7 +16,7 @@ const maxSiblings = 256
 // The sibling has not yet received the present transaction, which is then applied to both.
 func (s *Store) derive(c *cell) {
 	inc := c.level.include
-	if inc.plan.Implies == nil || plans.Of(inc.Query).Clock != nil || s.draft != nil || c.level.pairs() == nil {
+	if !inc.Derivable || inc.Query.Clock != nil || s.draft != nil || c.level.pairs() == nil {
 		return
 	}
 	from := c.widerSibling()
@@ -44,7 +43,7 @@ func (c *cell) widerSibling() *cell {
 		if other.level != c.level || other.group.stale || !other.group.complete {
 			continue
 		}
-		if inc.plan.Implies(c.level.pairs(), c.parent, other.parent) {
+		if c.level.pairs().ImpliesFor(c.parent, other.parent) {
 			return other
 		}
 		compared++

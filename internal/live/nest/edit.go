@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/base/rowedit"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Edit returns the change, in the form of package rowedit, that leads from a row with its settled
@@ -28,9 +27,9 @@ func (t *Tree) Edit(before, after row.Row) []byte {
 
 // hasEscapedName reports whether JSON escapes the name of a member, which a change cannot refer to.
 func hasEscapedName(q *query.Query) bool {
-	escaped := func(f plans.Field) bool { return len(f.Quoted) != len(f.Name)+2 }
+	escaped := func(f query.Field) bool { return len(f.Quoted) != len(f.Name)+2 }
 	below := func(n *nested) bool { return hasEscapedName(n.Query) }
-	return slices.ContainsFunc(plans.Of(q).Fields, escaped) || slices.ContainsFunc(q.Nested, below)
+	return slices.ContainsFunc(q.Fields, escaped) || slices.ContainsFunc(q.Nested, below)
 }
 
 func editObject(q *query.Query, old, now *member) []byte {
@@ -40,7 +39,7 @@ func editObject(q *query.Query, old, now *member) []byte {
 	buffer := renderBuffers.Get().(*renderBuffer)
 	defer renderBuffers.Put(buffer)
 	var object rowedit.Object
-	fields := plans.Of(q).Fields
+	fields := q.Fields
 	for i := range fields {
 		f := &fields[i]
 		if f.Include < 0 && old.row[f.Column] == now.row[f.Column] || f.Include >= 0 && old.below[f.Include] == now.below[f.Include] {
@@ -66,7 +65,7 @@ func editObject(q *query.Query, old, now *member) []byte {
 
 // editRows returns the change of an include. hasRows is false unless the field is an array of rows
 // or a row in both versions.
-func editRows(q *query.Query, f *plans.Field, old, now *member) (change []byte, hasRows bool) {
+func editRows(q *query.Query, f *query.Field, old, now *member) (change []byte, hasRows bool) {
 	if f.Include < 0 {
 		return nil, false
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Related is the groups of one result row, in the order of the query's includes. A group is nil
@@ -62,7 +61,7 @@ func (groups Related) Filter(q *query.Query, r row.Row, rules *Rules) (Related, 
 		g, filtered := groups[i], Whole
 		switch {
 		case g == nil:
-		case !g.stale && folded(n) && plans.Of(n).CheckedByLinks:
+		case !g.stale && folded(n) && n.CheckedByLinks:
 			g, filtered = none, rules.decide(n, linkedRow(n, r), q, groups)
 		default:
 			g, filtered = g.filter(n, rules)
@@ -102,7 +101,7 @@ func (g *Group) filter(n *nested, rules *Rules) (*Group, Filtered) {
 	if g.stale || checked && folded(n) && !g.complete {
 		return none, Lacking
 	}
-	if checked && plans.Of(n).CheckedByLinks && len(g.rows) > 0 {
+	if checked && n.CheckedByLinks && len(g.rows) > 0 {
 		if verdict := rules.decide(n, g.rows[0].row, n.Query, g.rows[0].below); verdict != Whole {
 			return none, verdict
 		}

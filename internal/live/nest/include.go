@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/live/held"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 type nested = query.Nested
@@ -16,7 +15,6 @@ type nested = query.Nested
 // include has the cells of one compiled include, and the indexes that route changes to them.
 type include struct {
 	*nested
-	plan    *plans.Include[nested]
 	depth   int
 	drafted bool              // its store is that of a draft
 	ledger  *held.Ledger      // that of its store
@@ -24,7 +22,7 @@ type include struct {
 	size    int               // levels, also retired ones
 
 	// links are the equalities by which byLink files cells. With a junction they are its own.
-	links   []plans.Link
+	links   []query.Link
 	keyer   row.Table // its key is the links' columns in the related table, or in the junction
 	linkRow row.Row   // is reused by linkOfParent
 	// linksSuffice means that a row belongs to the cells that are filed under it, if the scope
@@ -58,7 +56,7 @@ type level struct {
 	// row finds its target here if any cell of the level has it.
 	targets map[row.Value]target
 	retired bool
-	paired  *query.Bound // of [plans.Include.Paired]; made on first use
+	paired  *query.Bound // of [query.Upkeep.Paired]; made on first use
 }
 
 type target struct {
@@ -82,7 +80,7 @@ func inputsOf(input string, includes []*nested) (inputs, error) {
 	all := inputs{}
 	for rest := slices.Clone(includes); len(rest) > 0; rest = rest[1:] {
 		n := rest[0]
-		text, err := plans.Only(input, plans.Of(n).Params)
+		text, err := query.OnlyParams(input, n.Params)
 		if err != nil {
 			return nil, err
 		}
@@ -129,7 +127,7 @@ func parentKey(n *nested, parent row.Row) (key row.Value, ok bool) {
 	if len(n.Parent) == 1 {
 		return row.Canonical(parent[n.Parent[0]], row.C), true
 	}
-	keyer := row.Table{Key: n.Parent, Columns: plans.Of(n).ParentColumns}
+	keyer := row.Table{Key: n.Parent, Columns: n.ParentColumns}
 	return keyer.KeyOf(parent), true
 }
 
@@ -138,22 +136,22 @@ func (s *Store) includeOf(n *nested, depth int) *include {
 		return inc
 	}
 	inc := &include{
-		nested: n, plan: plans.Of(n), depth: depth, drafted: s.draft != nil, ledger: s.ledger, levels: map[string]*level{},
+		nested: n, depth: depth, drafted: s.draft != nil, ledger: s.ledger, levels: map[string]*level{},
 		byLink: index[row.Value, *cell]{}, byMember: index[row.Value, *cell]{},
 		byRecord: index[row.Value, *cell]{}, byTarget: index[row.Value, *cell]{},
 		uncounted: map[*cell]bool{}, unlinked: map[*cell]bool{},
 	}
 	referring := n
-	if inc.plan.Junction != nil {
-		referring = inc.plan.Junction.Rows
+	if inc.Junction != nil {
+		referring = inc.Junction.Rows
 	}
-	inc.links = plans.Of(referring).Comparable
+	inc.links = referring.Comparable
 	inc.keyer.Columns = referring.Query.Table.Columns
 	for _, link := range inc.links {
 		inc.keyer.Key = append(inc.keyer.Key, link.Child)
 	}
-	inc.linksSuffice = len(inc.links) > 0 && len(inc.links) == len(referring.Links) && !inc.plan.ReadsParent
-	if folded(n) && len(inc.links) > 0 && inc.plan.Junction == nil {
+	inc.linksSuffice = len(inc.links) > 0 && len(inc.links) == len(referring.Links) && !inc.ReadsParent
+	if folded(n) && len(inc.links) > 0 && inc.Junction == nil {
 		inc.crowds = map[row.Value]crowd{}
 	}
 	s.includes[n] = inc
@@ -168,7 +166,7 @@ func (s *Store) includeOf(n *nested, depth int) *include {
 
 func (inc *include) tableNames() []row.Name {
 	names := []row.Name{inc.Query.Table.Identity()}
-	if j := inc.plan.Junction; j != nil {
+	if j := inc.Junction; j != nil {
 		names = append(names, j.Rows.Query.Table.Identity())
 	}
 	return slices.Compact(names)
@@ -199,7 +197,7 @@ func (inc *include) linkOf(r row.Row) (key row.Value, known bool) {
 
 // targetOf returns the value by which junction rows refer to a related row.
 func (inc *include) targetOf(r row.Row) row.Value {
-	column := inc.plan.Junction.Target
+	column := inc.Junction.Target
 	return row.Canonical(r[column], inc.Query.Table.Columns[column].Type.Collation)
 }
 
@@ -224,7 +222,7 @@ func (l *level) root() *query.Bound { return &query.Bound{Input: query.Input{Tex
 
 // pairs returns the level's condition on a related row and its parent, or nil if it has none.
 func (l *level) pairs() *query.Bound {
-	if paired := l.include.plan.Paired; l.paired == nil && paired != nil {
+	if paired := l.include.Paired; l.paired == nil && paired != nil {
 		l.paired, _ = paired.Query.Bind(query.Input{Text: l.input}) // A bound for one parent fails too.
 	}
 	return l.paired
@@ -253,7 +251,7 @@ func (s *Store) dropLevel(l *level) {
 // newScope returns a scope whose tracker has its rows, from a read that began at a time.
 func newScope(l *level, tracker *depend.Tracker, readAt time.Time) *scope {
 	sc := &scope{level: l, tracker: tracker, sets: tracker.Sets(), loaded: tracker.Sets()}
-	plans.Of(sc.loaded).ReadAt = readAt
+	sc.loaded.ReadAt = readAt
 	tracker.Owner = sc
 	return sc
 }
@@ -263,12 +261,12 @@ func (sc *scope) hasInnerRows() bool { return len(sc.sets.Query().Watches()) > 0
 
 // equals reports whether a scope of a draft decides as the store's scope of the same level does.
 func (sc *scope) equals(other *scope) bool {
-	return sc == sc.level.scope && !sc.level.retired && plans.Of(sc.sets.Query()).Clock == nil && sc.tracker.SameRows(other.tracker)
+	return sc == sc.level.scope && !sc.level.retired && sc.sets.Query().Clock == nil && sc.tracker.SameRows(other.tracker)
 }
 
 // anyParentScope returns a scope that serves a new parent, or nil if that takes a read.
 func (s *Store) anyParentScope(l *level) *scope {
-	unjoined := l.include.plan.Unjoined
+	unjoined := l.include.Unjoined
 	if l.scope != nil || unjoined == nil {
 		return l.scope
 	}

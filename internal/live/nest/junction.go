@@ -9,7 +9,7 @@ import (
 
 // applyJunction applies a change of the junction of a through.
 func (s *Store) applyJunction(inc *include, c change) {
-	q := inc.plan.Junction.Rows.Query
+	q := inc.Junction.Rows.Query
 	if c.now != nil && !c.now.Complete(q.Reads) {
 		s.retireAll(inc, false)
 		return
@@ -38,7 +38,7 @@ func (s *Store) applyJunction(inc *include, c change) {
 }
 
 func (inc *include) recordOf(r row.Row) record {
-	j := inc.plan.Junction
+	j := inc.Junction
 	table := j.Rows.Query.Table
 	target := row.Canonical(r[j.Related], table.Columns[j.Related].Type.Collation)
 	return record{key: held.Value(table.KeyOf(r)), target: held.Value(target)}
@@ -85,7 +85,7 @@ func (s *Store) link(c *cell, r record) {
 		return
 	}
 	// A row of another cell has passed the include's conditions, unless these read the parent.
-	if t, known := c.level.targets[r.target]; known && !inc.plan.ReadsParent {
+	if t, known := c.level.targets[r.target]; known && !inc.ReadsParent {
 		s.add(c, t.row, false)
 	} else {
 		s.markStale(c)

@@ -214,8 +214,8 @@ func (d *Draft) readScopes(ctx context.Context, s feed.Snapshot, cells []*wanted
 	trackers := make([]*depend.Tracker, len(firsts))
 	for i, w := range firsts {
 		n, rows := inc.nested, parents[w.level]
-		if inc.plan.Unjoined != nil {
-			n, rows = inc.plan.Unjoined, nil
+		if inc.Unjoined != nil {
+			n, rows = inc.Unjoined, nil
 		}
 		b, err := n.BindAll(w.requests[0].bound, rows)
 		if err != nil {
@@ -231,7 +231,7 @@ func (d *Draft) readScopes(ctx context.Context, s feed.Snapshot, cells []*wanted
 	for i, w := range firsts {
 		scopes[w.level] = newScope(w.level, trackers[i], d.began)
 		d.scopes = append(d.scopes, scopes[w.level])
-		if inc.plan.Unjoined != nil {
+		if inc.Unjoined != nil {
 			d.store.replaceScope(&w.level.scope, scopes[w.level])
 		}
 	}
@@ -354,10 +354,10 @@ func (d *Draft) readTotals(ctx context.Context, s feed.Snapshot, cells []*wanted
 // readRecords reads the junction rows of a through.
 func (d *Draft) readRecords(ctx context.Context, s feed.Snapshot, cells []*wanted) error {
 	inc := cells[0].level.include
-	if inc.plan.Junction == nil {
+	if inc.Junction == nil {
 		return nil
 	}
-	rows := inc.plan.Junction.Rows
+	rows := inc.Junction.Rows
 	bounds := make([]*query.Bound, len(cells))
 	for i, w := range cells {
 		b, err := rows.Bind(&query.Bound{Input: query.Input{Text: "{}"}}, w.parent)

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 func TestCrowdsFindEveryHolderOnce(t *testing.T) {
 	inc := &include{
-		links: []plans.Link{{}}, keyer: row.Table{Columns: make([]row.Column, 1), Key: []int{0}},
+		links: []query.Link{{}}, keyer: row.Table{Columns: make([]row.Column, 1), Key: []int{0}},
 		byLink: index[row.Value, *cell]{}, byMember: index[row.Value, *cell]{}, crowds: map[row.Value]crowd{},
 	}
 	cells := make([]*cell, 6)

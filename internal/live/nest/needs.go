@@ -16,7 +16,7 @@ func (s *Store) Needs(ch *feed.Change) bool {
 		return true
 	}
 	for inc := range s.tables[ch.Table.Identity()].all() {
-		if j := inc.plan.Junction; j != nil && needs(j.Rows.Query, ch, inc.needsJunction) {
+		if j := inc.Junction; j != nil && needs(j.Rows.Query, ch, inc.needsJunction) {
 			return true
 		}
 		if needs(inc.Query, ch, inc.needsRelated) {
@@ -51,7 +51,7 @@ func (inc *include) needsJunction(c change) bool {
 		return false
 	}
 	link, _ := inc.linkOf(c.now)
-	return !c.now.Complete(inc.plan.Junction.Rows.Query.Reads) || !inc.byLink[link].empty()
+	return !c.now.Complete(inc.Junction.Rows.Query.Reads) || !inc.byLink[link].empty()
 }
 
 // needsRelated follows [Store.applyRelated]. It does not ask the rules, whose inner rows the same

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Rendered is a result row with its includes.
@@ -48,9 +47,9 @@ type renderer struct {
 var none = &Group{complete: true, ready: true}
 
 func (w *renderer) object(q *query.Query, r row.Row, groups Related) {
-	fields := plans.Of(q).Fields
+	fields := q.Fields
 	if w.canonical {
-		fields = plans.Of(q).CanonicalFields
+		fields = q.CanonicalFields
 	}
 	w.out = append(w.out, '{')
 	for i := range fields {
@@ -64,7 +63,7 @@ func (w *renderer) object(q *query.Query, r row.Row, groups Related) {
 	w.out = append(w.out, '}')
 }
 
-func (w *renderer) field(q *query.Query, f *plans.Field, r row.Row, groups Related) {
+func (w *renderer) field(q *query.Query, f *query.Field, r row.Row, groups Related) {
 	switch {
 	case f.Include < 0:
 		w.scalar(&q.Table.Columns[f.Column].Type, r[f.Column])

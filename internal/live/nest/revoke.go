@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Access is the inner rows of a result's includes at one moment, for [Tree.Revoke].
@@ -27,7 +26,7 @@ func (l *Lease) Access(undeleted []row.Value) *Access {
 			return
 		}
 		seen[c] = true
-		if c.scope != nil && plans.Of(c.nested().Query).Restricted {
+		if c.scope != nil && c.nested().Query.Restricted {
 			if byScope[c.scope] == nil {
 				byScope[c.scope] = c.scope.tracker.SetsWith(l.query.Table, undeleted)
 			}
@@ -128,14 +127,14 @@ func (v *revoker) revoke(n *nested, groups []*Group) map[*Group]*Group {
 func (v *revoker) remainder(n *nested, g *Group, siblings []*Group) (rows []*member, total row.Value, lost bool) {
 	var denied func(m *member) bool
 	switch {
-	case plans.Of(n).Inherited:
+	case n.Inherited:
 		denied = func(m *member) bool { return movedAway(n, m.row, v.latest(n, m), siblings) }
-	case plans.Of(n).Checked != nil:
+	case n.Checked != nil:
 		denied = func(m *member) bool {
 			latest := v.latest(n, m)
-			return latest != nil && plans.Of(n).Checked.Differs(m.row, latest) && !v.rules.allowsUpdate(n, m, latest)
+			return latest != nil && n.Checked.Differs(m.row, latest) && !v.rules.allowsUpdate(n, m, latest)
 		}
-	case !plans.Of(n.Query).Restricted || g.scope == nil:
+	case !n.Query.Restricted || g.scope == nil:
 		return nil, total, false
 	default:
 		revocation, now := v.revocation(g)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Rules decide for one actor about related rows that were read without their access rules. The zero
@@ -67,7 +66,7 @@ func (rules *Rules) decide(n *nested, r row.Row, holder *query.Query, groups Rel
 // allowsUpdate reports whether the actor may certainly see a later version of a related row. That
 // is unknown if the version leads to other proofs, and in a shared result, which has no actor.
 func (rules *Rules) allowsUpdate(n *nested, m *member, latest row.Row) bool {
-	if rules.Later == nil || rules.Later[n.Index] == nil || plans.Of(n).CheckedByLinks {
+	if rules.Later == nil || rules.Later[n.Index] == nil || n.CheckedByLinks {
 		return false
 	}
 	differs := func(column int) bool { return m.row[column] != latest[column] }
@@ -79,14 +78,14 @@ func (rules *Rules) allowsUpdate(n *nested, m *member, latest row.Row) bool {
 	return rules.decide(n, latest, n.Query, m.below) == Whole
 }
 
-func proofOf(n *nested) *plans.Proof[nested] { return plans.Of(n).Proof }
+func proofOf(n *nested) *query.Proof { return n.Proof }
 
 // provesOwnRule reports whether an include is a proof for the rule of the result's own rows.
-func provesOwnRule(n *nested) bool { return proofOf(n) != nil && proofOf(n).For == plans.OwnRule }
+func provesOwnRule(n *nested) bool { return proofOf(n) != nil && proofOf(n).For == query.OwnRule }
 
 // evidence collects the rows of the proofs of one row.
 type evidence struct {
-	plans.Evidence
+	query.Evidence
 	unread   bool // a proof is stale
 	overflow bool // a proof has more rows than are kept
 }
@@ -103,7 +102,7 @@ func (e *evidence) free() {
 func (e *evidence) reset() {
 	for i, source := range e.Sources {
 		clear(source.Rows)
-		e.Sources[i] = plans.ProofRows{Rows: source.Rows[:0]}
+		e.Sources[i] = query.ProofRows{Rows: source.Rows[:0]}
 	}
 	e.unread = false
 	e.overflow = false
@@ -124,7 +123,7 @@ func (e *evidence) gather(q *query.Query, groups Related, rule int, present Pres
 func (e *evidence) setComplete(n *nested, complete bool) {
 	source := proofOf(n).Source
 	for len(e.Sources) <= source {
-		e.Sources = append(e.Sources, plans.ProofRows{})
+		e.Sources = append(e.Sources, query.ProofRows{})
 	}
 	e.Sources[source].Complete = complete
 	for _, lower := range n.Query.Nested {
@@ -151,8 +150,8 @@ func (e *evidence) add(n *nested, g *Group) {
 }
 
 func (e *evidence) match(sets *query.Sets, r row.Row) query.Truth {
-	plans.Of(sets).Evidence = &e.Evidence
+	sets.Evidence = &e.Evidence
 	verdict := sets.Match(r)
-	plans.Of(sets).Evidence = nil
+	sets.Evidence = nil
 	return verdict
 }

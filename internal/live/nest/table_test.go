@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/query/plans"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 func testCell(n *nested, key int) *cell {
@@ -40,7 +40,7 @@ func TestTableAgreesWithAMap(t *testing.T) {
 func TestIdleProofsAreBoundedInSizeAndAge(t *testing.T) {
 	t.Parallel()
 	proof := &nested{}
-	plans.Of(proof).Proof = &plans.Proof[nested]{}
+	proof.Proof = &query.Proof{}
 	idle := idleProofs{users: 1}
 	if idle.keep(testCell(&nested{}, 0), 0) {
 		t.Error("it keeps a cell that is no proof")

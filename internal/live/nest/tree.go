@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Tree has the groups of one result's rows, at the point of the log where the result stands.
@@ -18,7 +17,7 @@ type Tree struct {
 	groups table[*Group]
 	kept   int // the number of groups after the last trim
 
-	boundary plans.Boundary // see [Tree.Boundary]
+	boundary query.Boundary // see [Tree.Boundary]
 
 	private []*Store // those of the private drafts that the result's includes come from
 
@@ -139,7 +138,7 @@ func (t *Tree) Render(r row.Row) (Rendered, Filtered) {
 func (t *Tree) Query() *query.Query { return t.query }
 
 // HasProofs reports whether some groups of the tree, which may be nil, are proofs.
-func (t *Tree) HasProofs() bool { return t != nil && plans.Of(t.query).HasProofs }
+func (t *Tree) HasProofs() bool { return t != nil && t.query.HasProofs }
 
 // HasIncludes reports whether some groups of the tree are no proofs, and so are rendered.
 func (t *Tree) HasIncludes() bool { return len(shownIncludes(t.query)) > 0 }

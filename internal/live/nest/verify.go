@@ -3,7 +3,6 @@ package nest
 import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/verify"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // Verification is one pass over the cells on which access depends: see package verify.
@@ -16,7 +15,7 @@ type Verification struct {
 func (s *Store) NewVerification() *Verification {
 	v := &Verification{scopes: map[*scope]bool{}}
 	for _, inc := range s.includes {
-		if inc.plan.Proof != nil || len(inc.Query.Watches()) > 0 || inc.canHideRows() {
+		if inc.Proof != nil || len(inc.Query.Watches()) > 0 || inc.canHideRows() {
 			v.cells = append(v.cells, inc.allCells()...)
 		}
 	}
@@ -25,7 +24,7 @@ func (s *Store) NewVerification() *Verification {
 
 // hasRule reports whether an access rule applies to the include's rows, in any of its forms.
 func (inc *include) hasRule() bool {
-	return inc.plan.Inherited || inc.plan.Checked != nil || plans.Of(inc.Query).Restricted
+	return inc.Inherited || inc.Checked != nil || inc.Query.Restricted
 }
 
 func (inc *include) canHideRows() bool { return inc.hasRule() && verify.CanHideItself(inc.Query) }
@@ -53,7 +52,7 @@ func (c *cell) verify(b *verify.Batch) {
 			b.Shown(c, inc.Query, m.row)
 		}
 	}
-	if inc.plan.Proof == nil {
+	if inc.Proof == nil {
 		return
 	}
 	var rows []row.Row
@@ -61,7 +60,7 @@ func (c *cell) verify(b *verify.Batch) {
 		b.Granting(c, inc.Query, m.row)
 		rows = append(rows, m.row)
 	}
-	if !plans.Of(inc.Query).Negated {
+	if !inc.Query.Negated {
 		return
 	}
 	if bound, err := inc.Bind(c.level.root(), c.parent); err == nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/live/batch"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 )
 
 // maxKeys bounds the keys in one statement.
@@ -140,7 +139,7 @@ func (b *Batch) loadRows(ctx context.Context, s feed.Snapshot, how reading, byKe
 	}
 	present := make(map[row.Value]row.Row, len(asked))
 	for chunk := range slices.Chunk(asked, maxKeys) {
-		sql, args := plans.Of(how.q).ByKeys(chunk, compared)
+		sql, args := how.q.ByKeys(chunk, compared)
 		rows, err := s.Select(ctx, feed.Select{Table: table, SQL: sql, Args: args})
 		b.Statements++
 		b.Rows += len(rows)

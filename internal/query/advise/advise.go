@@ -14,7 +14,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/rulecost"
 )
 
 // largeTable is the number of rows from which a finding is a warning, and not a hint.
@@ -86,7 +85,7 @@ func (a *Advisor) Check(ctx context.Context, q *query.Query) ([]finding.Finding,
 		return nil, nil
 	}
 	proposed := indexes{}
-	found, err := a.check(ctx, append(q.Lookups(), rulecost.Of(q).Lookups...), proposed)
+	found, err := a.check(ctx, append(q.Lookups(), q.RuleCost().Lookups...), proposed)
 	for table, some := range proposed {
 		a.advised[table] = append(a.advised[table], some...)
 	}
@@ -156,8 +155,8 @@ func (a *Advisor) profile(ctx context.Context, t *row.Table) (*sqlinfo.Profile, 
 // Growth returns a finding for each rule of a query whose cost grows with the tenant. It is a
 // warning if [Advisor.Check] has found the rule's table to be large. isBounded reports whether the
 // schema shows that a table does not grow after all.
-func (a *Advisor) Growth(q *query.Query, isBounded func(rulecost.Growth) bool) (found []finding.Finding) {
-	for _, g := range rulecost.Of(q).Growing {
+func (a *Advisor) Growth(q *query.Query, isBounded func(query.Growth) bool) (found []finding.Finding) {
+	for _, g := range q.RuleCost().Growing {
 		if isBounded(g) {
 			continue
 		}

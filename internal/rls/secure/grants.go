@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 )
 
@@ -58,15 +57,14 @@ func (v View) PinColumns(def query.Definition, table *row.Table) query.Definitio
 
 // Withhold empties some relations for a query whose catalog already has the policies.
 func (v View) Withhold(def *query.Definition, c *query.Catalog, relations []row.Name) {
-	security := plans.Of(c)
-	security.Withheld = relations
-	security.Anonymous = v.Roles == survey.Anonymous
+	c.Withheld = relations
+	c.Anonymous = v.Roles == survey.Anonymous
 	if def.Entity != "" || def.From == "" {
 		return
 	}
 	// Grants go by the table's identity, which may differ from the name in the definition.
 	if own, err := c.Table(row.ParseName(row.PostgreSQL, def.From)); err != nil || slices.Contains(relations, own.Identity()) {
-		def.EntityVisible = plans.Both(def.EntityVisible, security.NoRows())
+		def.EntityVisible = query.Both(def.EntityVisible, c.NoRows())
 	}
 }
 

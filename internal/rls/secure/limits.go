@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 )
 
@@ -17,7 +16,7 @@ import (
 type limits struct {
 	entities map[string]query.Visibility
 	rules    map[string]query.Rule
-	inner    map[string]plans.Inner
+	inner    map[string]query.InnerPolicy
 	granted  map[string][]string
 	policed  []string
 }
@@ -31,7 +30,7 @@ func newLimits(v View, c query.Catalog, secured []rlsplan.Entity) *limits {
 			continue
 		}
 		granted := v.granted(name)
-		e.Visible = plans.Both(e.Visible, v.condition(name))
+		e.Visible = query.Both(e.Visible, v.condition(name))
 		l.entities[name] = e.Narrow(granted)
 		l.policed = append(l.policed, name)
 		if granted != nil {
@@ -50,7 +49,7 @@ func newLimits(v View, c query.Catalog, secured []rlsplan.Entity) *limits {
 
 // innerOf returns the translated policies of the tables that conditions read. Each names the
 // entities whose own condition includes it.
-func innerOf(v View, secured []rlsplan.Entity) map[string]plans.Inner {
+func innerOf(v View, secured []rlsplan.Entity) map[string]query.InnerPolicy {
 	type translation struct {
 		table     row.Name
 		condition string
@@ -62,10 +61,10 @@ func innerOf(v View, secured []rlsplan.Entity) map[string]plans.Inner {
 			appliedBy[t] = append(appliedBy[t], e.Name)
 		}
 	}
-	all := map[string]plans.Inner{}
+	all := map[string]query.InnerPolicy{}
 	for name, inner := range v.Set.Inner {
 		t := translation{row.ParseName(row.PostgreSQL, inner.From), inner.Visible}
-		all[name] = plans.Inner{From: inner.From, Visible: inner.Visible, AppliedBy: appliedBy[t]}
+		all[name] = query.InnerPolicy{From: inner.From, Visible: inner.Visible, AppliedBy: appliedBy[t]}
 	}
 	return all
 }

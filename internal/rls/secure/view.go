@@ -6,7 +6,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 )
 
@@ -20,7 +19,7 @@ type View struct {
 	AsRole bool
 }
 
-const evaluated = plans.Evaluated + "()"
+const evaluated = query.Evaluated + "()"
 
 // applies reports whether the policies of an entity apply to reads.
 func (v View) applies(entity string) bool { return v.Set.Plan(entity).Kind != rlsplan.Copied }
@@ -36,19 +35,19 @@ func (v View) condition(entity string) string {
 	p := v.Set.Plan(entity)
 	switch readers := p.Readers & v.Roles; {
 	case readers == 0 && v.AsRole:
-		return plans.Unread + "()"
+		return query.Unread + "()"
 	case readers == 0:
 		return "FALSE"
 	case v.Evaluates(entity) && p.Kind == rlsplan.Evaluated:
-		return plans.Both(evaluated, p.Condition)
+		return query.Both(evaluated, p.Condition)
 	case v.Evaluates(entity):
 		return evaluated
 	case readers == v.Roles:
 		return p.Condition
 	case readers == survey.SignedIn:
-		return plans.Both("$actor.id IS NOT NULL", p.Condition)
+		return query.Both("$actor.id IS NOT NULL", p.Condition)
 	}
-	return plans.Both("$actor.id IS NULL", p.Condition)
+	return query.Both("$actor.id IS NULL", p.Condition)
 }
 
 // granted returns the columns of an entity that the role may read. It is nil if they are not
@@ -56,11 +55,11 @@ func (v View) condition(entity string) string {
 func (v View) granted(entity string) []string { return v.Set.Plan(entity).Columns[v.Roles] }
 
 // Limit returns what the plan with a name adds to a read of its table.
-func (v View) Limit(plan string) plans.Limit {
+func (v View) Limit(plan string) query.PolicyLimit {
 	if !v.applies(plan) {
-		return plans.Limit{}
+		return query.PolicyLimit{}
 	}
-	return plans.Limit{Condition: v.condition(plan), Columns: v.granted(plan), ByDatabase: v.Evaluates(plan), Unplanned: !v.Set.Has(plan)}
+	return query.PolicyLimit{Condition: v.condition(plan), Columns: v.granted(plan), ByDatabase: v.Evaluates(plan), Unplanned: !v.Set.Has(plan)}
 }
 
 // Catalog returns a catalog in which some entities are limited by their policies. Its maps are
@@ -69,18 +68,17 @@ func (v View) Catalog(w *Watcher, c query.Catalog, entities []rlsplan.Entity) qu
 	key := catalogKey{view: v, entities: c.Entities, rules: c.Rules, secured: entities}
 	l := w.limits.get(key, func() *limits { return newLimits(v, c, entities) })
 	c.Entities = l.entities
-	security := plans.Of(&c)
-	security.Granted = l.granted
-	security.Policed = l.policed
-	security.Updates = v.Updates(entities)
+	c.Granted = l.granted
+	c.Policed = l.policed
+	c.Updates = v.Updates(entities)
 	if v.Set == nil {
 		return c
 	}
 	if v.AsRole {
-		security.Role = v.Set.RoleName(v.Roles)
+		c.Role = v.Set.RoleName(v.Roles)
 	}
 	c.Rules = l.rules
-	security.Inner = l.inner
+	c.Inner = l.inner
 	return c
 }
 
@@ -89,14 +87,14 @@ func (v View) Definition(def query.Definition, plan string) query.Definition {
 	limit := v.Limit(plan)
 	def.Implicit = def.Implicit || def.Columns == nil && limit.Columns != nil
 	def.SkipDropped = def.SkipDropped || def.Columns == nil && limit.Columns != nil // a plan may be seconds old
-	def.EntityVisible, def.Columns = plans.Both(def.EntityVisible, limit.Condition), plans.Narrow(def.Columns, limit.Columns)
+	def.EntityVisible, def.Columns = query.Both(def.EntityVisible, limit.Condition), query.NarrowColumns(def.Columns, limit.Columns)
 	return def
 }
 
 // Unplanned returns a catalog for callers that apply no plans. A condition that reads an entity
 // with row_security does not compile with it. [Of] finds the watcher in it.
 func (w *Watcher) Unplanned(c query.Catalog) query.Catalog {
-	plans.Of(&c).Watcher = Source{w, c.Entities}
+	c.Watcher = Source{w, c.Entities}
 	entities := w.Entities()
 	if len(entities) == 0 {
 		return c
@@ -125,7 +123,7 @@ type Source struct {
 
 // Of returns the source of a catalog. ok is false if no engine has made it.
 func Of(c query.Catalog) (s Source, ok bool) {
-	s, ok = plans.Of(&c).Watcher.(Source)
+	s, ok = c.Watcher.(Source)
 	return s, ok
 }
 

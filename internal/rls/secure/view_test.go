@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/survey"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/plans"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 )
@@ -22,7 +21,7 @@ func TestReadWithoutAPlanDoesNotCompile(t *testing.T) {
 	}
 	view := secure.View{Set: &rlsplan.Set{}, Roles: survey.SignedIn}
 	catalog := query.Catalog{Table: func(row.Name) (*row.Table, error) { return notes, nil }}
-	plans.Of(&catalog).Limit = func(read plans.Read) plans.Limit { return view.Limit(rlsplan.TableNeed(read.Table).Name) }
+	catalog.Limit = func(read query.TableRead) query.PolicyLimit { return view.Limit(rlsplan.TableNeed(read.Table).Name) }
 	_, err := query.CompileWith(query.Definition{Name: "q", Where: "id IN (SELECT id FROM notes)"}, notes, catalog)
 	if want := "the policies of public.notes have not been read"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("CompileWith = %v, want %q", err, want)
@@ -51,7 +50,7 @@ func TestCatalogsOfOneViewShareTheirEntities(t *testing.T) {
 		"the same view":     {view.Catalog(watcher, declared, slices.Clone(secured)), "id > 1", true},
 		"another role":      {secure.View{Set: set, Roles: survey.Anonymous}.Catalog(watcher, declared, secured), "FALSE", false},
 		"other plans":       {secure.View{Set: setWith("id > 2"), Roles: survey.SignedIn}.Catalog(watcher, declared, secured), "id > 2", false},
-		"another rule":      {view.Catalog(watcher, declare("open"), secured), plans.Both("open", "id > 1"), false},
+		"another rule":      {view.Catalog(watcher, declare("open"), secured), query.Both("open", "id > 1"), false},
 		"no secured entity": {view.Catalog(watcher, declared, nil), "", false},
 	} {
 		shared := reflect.ValueOf(c.got.Entities).Pointer() == reflect.ValueOf(first).Pointer()

@@ -35,7 +35,7 @@ func check(t *testing.T, script, rule string) []finding.Finding {
 	}
 	var compared []timeformat.Comparison
 	catalog := query.Catalog{Table: func(row.Name) (*row.Table, error) { return table, nil }}
-	*timeformat.ObserverOf(&catalog) = func(c timeformat.Comparison) { compared = append(compared, c) }
+	catalog.ComparesClock = func(c timeformat.Comparison) { compared = append(compared, c) }
 	if _, err := query.CompileWith(query.Definition{Name: "q", Visible: rule}, table, catalog); err != nil {
 		t.Fatal(err)
 	}

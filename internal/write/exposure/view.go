@@ -46,10 +46,10 @@ const AnyInput = "*"
 
 // GuardInputsOf returns the slot for the inputs that the guard of a query reads. Nil means that
 // nothing is known of the guard: it may read any input, and may wait for the database.
-func GuardInputsOf(def *query.Definition) *[]string { return &attach.Of(def).Inputs }
+func GuardInputsOf(def *query.Definition) *[]string { return &def.GuardInputs }
 
 // GuardIsPublicOf returns the slot that says whether the guard of a query admits everyone.
-func GuardIsPublicOf(def *query.Definition) *bool { return &attach.Of(def).Public }
+func GuardIsPublicOf(def *query.Definition) *bool { return &def.GuardIsPublic }
 
 // GuardMayWait reports whether the guard must not be asked within a transaction.
 func (q *Query) GuardMayWait() bool { return *GuardInputsOf(&q.Definition) == nil }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/rulecost"
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
@@ -56,7 +55,7 @@ func TestExampleWorkspaceCostsTheSameInALargeTenant(t *testing.T) {
 	db.exec(exampleDDL)
 	b := newBoard(t, db, live.Options{Audit: -1}, "users", "members", "conversations")
 	for _, def := range b.declareExample() {
-		if growing := rulecost.Of(must(b.Compiled(t.Context(), def.Name))).Growing; len(growing) > 0 {
+		if growing := must(b.Compiled(t.Context(), def.Name)).RuleCost().Growing; len(growing) > 0 {
 			t.Errorf("%s: %v", def.Name, growing)
 		}
 	}

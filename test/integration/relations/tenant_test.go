@@ -8,7 +8,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/query/rulecost"
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
@@ -273,8 +272,8 @@ func TestRulesThatGrowWithTheTenantAreNamed(t *testing.T) {
 	for table, rule := range tenantRules {
 		check(t, e.DeclareEntity(live.Entity{Name: table, From: table, Visible: rule}))
 	}
-	want := map[string]rulecost.Cause{
-		"nullable": rulecost.Unlinked, "clock": rulecost.Clock, "wide": rulecost.WideLink,
+	want := map[string]query.GrowthCause{
+		"nullable": query.CauseUnlinked, "clock": query.CauseClock, "wide": query.CauseWideLink,
 	}
 	count := map[string]string{"n": "count(*)"}
 	for _, def := range append(tenantQueries(),
@@ -289,8 +288,8 @@ func TestRulesThatGrowWithTheTenantAreNamed(t *testing.T) {
 		},
 	) {
 		check(t, e.DeclareOver(def.Entity, def, nil))
-		var got rulecost.Cause
-		growing := rulecost.Of(must(e.Compiled(t.Context(), def.Name))).Growing
+		var got query.GrowthCause
+		growing := must(e.Compiled(t.Context(), def.Name)).RuleCost().Growing
 		if len(growing) > 0 {
 			got = growing[0].Cause
 		}

@@ -1,4 +1,4 @@
-package plans
+package query
 
 import (
 	"slices"
@@ -10,8 +10,8 @@ import (
 // NoTable names the stand-in for the table of a condition that is about no row.
 var NoTable = row.Name{Table: "no table"}
 
-// Read is one mention of a table by a query, outside the rules of entities.
-type Read struct {
+// TableRead is one mention of a table by a query, outside the rules of entities.
+type TableRead struct {
 	Table row.Name
 	// Entity is empty if the query names the table itself.
 	Entity string
@@ -20,8 +20,8 @@ type Read struct {
 	DenyList bool
 }
 
-// Limit is what the policies of a table add to a [Read]. The zero value adds nothing.
-type Limit struct {
+// PolicyLimit is what the policies of a table add to a [TableRead]. The zero value adds nothing.
+type PolicyLimit struct {
 	Condition string
 	// Columns are those that the role may read. Nil means all.
 	Columns []string
@@ -44,8 +44,8 @@ func Both(a, b string) string {
 	return "(" + a + "\n) AND (" + b + ")"
 }
 
-// Narrow returns those of the columns that are granted. Nil means all, in both.
-func Narrow(columns, granted []string) []string {
+// NarrowColumns returns those of the columns that are granted. Nil means all, in both.
+func NarrowColumns(columns, granted []string) []string {
 	switch {
 	case granted == nil:
 		return columns

@@ -1,7 +1,6 @@
-package plans
+package query
 
 import (
-	"slices"
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
@@ -18,17 +17,17 @@ const (
 	Unread = "_row_security_unread"
 )
 
-// Catalog is the attachment of a catalog. It carries row-level security to the compiler, and
-// the callbacks by which the compiler says what a condition reads.
-type Catalog struct {
-	// Declared is set for a form, to the *query.Query that was compiled with the same catalog.
-	Declared any
+// Environment is the part of a [Catalog] that carries row-level security to the compiler, and the
+// callbacks by which the compiler says what a condition reads.
+type Environment struct {
+	// Declared is set for a form, to the query that was compiled with the same catalog.
+	Declared *Query
 	// Served, which may be nil, is true once the query has compiled in a running engine. A name of
 	// its Filter or Sort that stops fitting after that, as when its column is dropped, is left out.
 	Served *atomic.Bool
 	// Inner has the translated policies of the tables that other policies read. VISIBLE can name
 	// them like entities, but they are none.
-	Inner map[string]Inner
+	Inner map[string]InnerPolicy
 	// Role is the role under which statements with [Evaluated] run. Without one, such a statement
 	// does not compile.
 	Role string
@@ -44,7 +43,7 @@ type Catalog struct {
 	Uses func(entity string)
 	// Limit, if not nil, is asked about each table that a query reads outside the rules of
 	// entities.
-	Limit func(Read) Limit
+	Limit func(TableRead) PolicyLimit
 	// Access, if not nil, is told what a query reads beside its entity, outside access rules.
 	Access func(sqlinfo.Access)
 	// GrantedByColumn, if not nil, reports whether the actor's role has only column grants on a
@@ -73,22 +72,19 @@ type Catalog struct {
 	ProofRows int
 	// Indexes, if not nil, returns the keys of the indexes that have all rows of a table.
 	Indexes func(*row.Table) [][]row.OrderKey
-	// Schema is the engine's, or nil.
-	Schema *dbschema.Cache
+	// SchemaCache is the engine's, or nil.
+	SchemaCache *dbschema.Cache
 	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
 	Watcher any
 }
 
 // NoRows returns the condition that empties a table which the actor's role may not read.
-func (c *Catalog) NoRows() string {
-	if c.Role != "" {
+func (e *Environment) NoRows() string {
+	if e.Role != "" {
 		return Unread + "()"
 	}
 	return "FALSE"
 }
-
-// ClockObserver serves [timeformat.ObserverOf].
-func (c *Catalog) ClockObserver() *func(timeformat.Comparison) { return &c.ComparesClock }
 
 // Permit is what policies require of a row that is updated. The zero value requires nothing.
 type Permit struct {
@@ -98,25 +94,9 @@ type Permit struct {
 	Before, After string
 }
 
-// Inner is a table with its translated policies.
-type Inner struct {
+// InnerPolicy is a table with its translated policies.
+type InnerPolicy struct {
 	From, Visible string
 	// AppliedBy are the entities that show only rows which pass Visible.
 	AppliedBy []string
-}
-
-// Source is one mention of a stored table in a statement.
-type Source struct {
-	Table *row.Table
-	// Own means that the statement returns its rows.
-	Own bool
-	// Evaluated means that PostgreSQL evaluates its policies.
-	Evaluated bool
-	// Negated means that fewer rows of it could make the statement select more.
-	Negated bool
-}
-
-// AsRole reports whether the query's own statement has to run under the role of the actor.
-func (q *Query[Q]) AsRole() bool {
-	return q.WholeAsRole || q.Sources != nil && slices.ContainsFunc(q.Sources(), func(s Source) bool { return s.Evaluated })
 }

@@ -1,17 +1,14 @@
-// Package rulecost tells doctor and the console what the access rules of a compiled query cost in a
-// large tenant.
-package rulecost
+package query
 
 import (
 	"fmt"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 )
 
-// Report describes how the engine applies the rules of one query.
-type Report struct {
+// RuleCost describes what the access rules of one query cost in a large tenant.
+type RuleCost struct {
 	// Lookups are the reads that the rules add to those of the declared query.
 	Lookups []sqlinfo.Lookup
 	Growing []Growth
@@ -22,7 +19,7 @@ type Growth struct {
 	// Entity has the rule. It is empty for the rule of a query without one.
 	Entity string
 	Table  *row.Table
-	Cause  Cause
+	Cause  GrowthCause
 	// Pinned are the columns that have few values in the kept rows. If they include a unique index,
 	// which the compiler does not know, nothing grows.
 	Pinned []int
@@ -42,47 +39,39 @@ func (g Growth) String() string {
 		rule, g.Table.Table, g.Cause.Reason)
 }
 
-// Cause is why a rule is not decided from the shown rows, and how to rewrite it.
-type Cause struct{ Reason, Fix string }
+// GrowthCause is why a rule is not decided from the shown rows, and how to rewrite it.
+type GrowthCause struct{ Reason, Fix string }
 
 // The causes.
 var (
-	Clock = Cause{
+	CauseClock = GrowthCause{
 		"it reads the clock",
 		"filter the query by the column that the rule reads, as in where: project_id = $project, " +
 			"or give access that expires an entity of its own",
 	}
-	Totals = Cause{
+	CauseTotals = GrowthCause{
 		"the database computes the result, so no row of it leads to this table",
 		"filter the query by the column that the rule reads, as in where: project_id = $project",
 	}
-	NamedSet = Cause{
+	CauseNamedSet = GrowthCause{
 		"it reads a named set",
 		"store the set's rows in a table, and read that with IN or EXISTS",
 	}
-	DatabaseOnly = Cause{
+	CauseDatabaseOnly = GrowthCause{
 		"only the database can decide the rule or the order",
 		"compare plain columns in the rule, and sort by a stored column",
 	}
-	HidesMost = Cause{
+	CauseHidesMost = GrowthCause{
 		"the include may hide most of its rows",
 		"give the query's own entity a rule, or let the included entity inherit it, as in task_id IN VISIBLE task",
 	}
-	Unlinked = Cause{
+	CauseUnlinked = GrowthCause{
 		"no equality leads from the decided row to this table",
 		"join it by equal columns of one type, and write NOT EXISTS in place of NOT IN",
 	}
-	WideLink = Cause{
+	CauseWideLink = GrowthCause{
 		"neither the actor nor a key narrows this table",
 		"give each way to get access its own branch of an OR, which starts from the actor's own rows, " +
 			"as in org_id IN (SELECT org_id FROM members WHERE user_id = $actor.id)",
 	}
 )
-
-type reporter[T any] interface {
-	*T
-	RuleCost() Report
-}
-
-// Of returns the report of a *query.Query. It compiles the query again, but asks no database.
-func Of[T any, P reporter[T]](q attach.Holder[T]) Report { return P(attach.Of(q)).RuleCost() }

@@ -1,11 +1,8 @@
-package plans
+package query
 
 import (
 	"cmp"
-	"iter"
 	"time"
-
-	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // Clock describes the comparisons with $now in the access rules of a query.
@@ -17,10 +14,8 @@ type Clock struct {
 	InIncludes bool
 	// InOwnRows means that a column of the query's own table is compared.
 	InOwnRows bool
-	// OfInnerRows returns the first boundary after a time among the rows of a *query.Sets.
-	OfInnerRows func(sets any, after time.Time) Boundary
-	// OfOwnRows returns the first boundary after a time among rows of the query's own table.
-	OfOwnRows func(rows iter.Seq[row.Row], after time.Time) Boundary
+
+	rules *ruleClocks
 }
 
 // Boundary is the next time at which a comparison with the clock has another value for some row.
@@ -46,17 +41,3 @@ func (b Boundary) Or(other Boundary) Boundary {
 
 // Passed reports whether the known boundary is not after a time.
 func (b Boundary) Passed(now time.Time) bool { return !b.At.IsZero() && !b.At.After(now) }
-
-// Sets is the attachment of the inner rows of a result.
-type Sets struct {
-	// ReadAt is when the read of the result began. It may be zero if no rule reads the clock.
-	ReadAt time.Time
-	// Evidence, if not nil, stands in for the tables whose rows the sets do not have.
-	Evidence *Evidence
-}
-
-// Bound is the attachment of a query with its parameters.
-type Bound struct {
-	// WriteTime is $now in the statements of a write. Nil means the present time.
-	WriteTime *time.Time
-}

@@ -1,8 +1,6 @@
-package plans
+package query
 
 import (
-	"encoding/json"
-
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/query/candidates"
@@ -86,8 +84,9 @@ type Admission struct {
 // InputSearch says where candidates for the inputs of an admission come from.
 type InputSearch struct {
 	Inputs []candidates.Input
-	// Samples returns the reads of their sources, for the key of a record.
-	Samples func(key, actor json.RawMessage) ([]Sample, error)
+
+	q       *Query
+	samples []sample
 }
 
 // Sample is a statement that selects the values of a source.
