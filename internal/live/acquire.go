@@ -15,7 +15,6 @@ import (
 	"github.com/tidewire/tidewire/internal/base/budget"
 	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -82,7 +81,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		return nil, err
 	}
 	in.Hash ^= tp.generation // subscribers of the replaced query must not get its frames
-	id := ident{t: tp, text: in.Text, copy: livehooks.CopyOf(ctx)}
+	id := ident{t: tp, text: in.Text, copy: CopyOf(ctx)}
 	if tp.policy != nil || p.delegation != nil {
 		canonical := []byte("null")
 		if len(actor) > 0 {

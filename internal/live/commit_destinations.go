@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 )
 
 // A [chooser] that lacks the proof of a changed row needs a read to tell which lists the row
@@ -47,7 +46,7 @@ func (e *Engine) awaitDestinations(tx *feed.Tx, g *group, origins []*Entry) {
 	for _, en := range origins {
 		shown = append(shown, subscribedThrough(en)...)
 	}
-	candidates := livehooks.Of(&e.opts).Commits.ShownWith(shown)
+	candidates := e.opts.Commits.ShownWith(shown)
 
 	e.dependents.mu.Lock()
 	defer e.dependents.mu.Unlock()

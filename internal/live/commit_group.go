@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 )
 
 // group is the entries that one transaction concerns, if there are several. Its number lets a
@@ -87,7 +85,7 @@ func (g *group) leave() {
 }
 
 func (g *group) tell() {
-	switch hooks := livehooks.Of(&g.e.opts).Commits; {
+	switch hooks := g.e.opts.Commits; {
 	case g.span != nil:
 		hooks.SettledLate(g.commit, g.entries)
 		g.span.release()

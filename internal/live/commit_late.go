@@ -6,12 +6,11 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/timing"
 	"github.com/tidewire/tidewire/internal/db/feed"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 )
 
 // An entry is late for a commit if it has left the commit's [group] because it needs a read. The
 // group is settled without it, so nobody waits for the database on behalf of another client. The
-// entry's own subscribers can wait, as [livehooks.Commits] describes. Otherwise a row that moves
+// entry's own subscribers can wait, as [Commits] describes. Otherwise a row that moves
 // between two of their lists would be in neither for a moment.
 
 // lateness is the state of an entry in that respect. The entry's mu guards it.
@@ -54,8 +53,8 @@ type lateSpan struct {
 }
 
 // commitHooks returns nil unless a subscriber waits for late entries.
-func commitHooks(e *Engine) livehooks.Commits[*Entry, Frame] {
-	if hooks := livehooks.Of(&e.opts).Commits; hooks != nil && hooks.Wanted() {
+func commitHooks(e *Engine) Commits {
+	if hooks := e.opts.Commits; hooks != nil && hooks.Wanted() {
 		return hooks
 	}
 	return nil
@@ -141,7 +140,7 @@ func (l *lateness) takeAlarmLocked() *alarm {
 
 func (a *alarm) raise(en *Entry) {
 	for _, result := range subscribedThrough(en) {
-		livehooks.Of(&en.e.opts).Commits.Revoked(revocationOf(result, a.risk, a.latest))
+		en.e.opts.Commits.Revoked(revocationOf(result, a.risk, a.latest))
 	}
 }
 
@@ -220,7 +219,7 @@ func (l *lateness) publish(en *Entry, f Frame, g *group, r risk) {
 }
 
 // announce lets the subscribers wait, unless the read is known to come too late.
-func (s *lateSpan) announce(hooks livehooks.Commits[*Entry, Frame]) {
+func (s *lateSpan) announce(hooks Commits) {
 	en := s.en
 	en.mu.Lock()
 	expected := min(en.read.duty.last, en.read.duty.before)

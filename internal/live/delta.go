@@ -128,9 +128,10 @@ func (en *Entry) Delta(sum string) (f Frame, ok bool) {
 	return Frame{Version: version, Payload: payload}, true
 }
 
-// unchangedRows implements [livehooks.Results.Unchanged]. Unlike [Entry.Delta], it serves every
-// strategy, since a row's checksum covers its includes and totals.
-func unchangedRows(en *Entry, sum string) (sums []uint32) {
+// UnchangedRows returns the short checksums of the result's rows, in their order, if the rows have
+// the checksum sum. Otherwise it returns nil. Unlike [Entry.Delta], it serves every strategy, since
+// a row's checksum covers its includes and totals.
+func (en *Entry) UnchangedRows(sum string) (sums []uint32) {
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
 	win := en.win

@@ -91,7 +91,7 @@ type ident struct {
 	t     *template
 	text  string // of the input
 	actor string // as JSON, if the query has a policy or runs as the role
-	copy  int    // see [livehooks.WithCopy]
+	copy  int    // see [WithCopy]
 }
 
 // result is the outcome of a read.

@@ -3,8 +3,6 @@ package live
 import (
 	"context"
 	"errors"
-
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 )
 
 // maxDisplaced bounds the spare subscriptions that end for one attempt of an opening. Their number
@@ -13,10 +11,10 @@ const maxDisplaced = 256
 
 // openOverSpares is open, for which spare subscriptions give way. It counts the refusals.
 func (o opening) openOverSpares(ctx context.Context, e *Engine) (*Entry, error) {
-	if livehooks.IsSpare(ctx) {
+	if IsSpare(ctx) {
 		return o.open(ctx, e)
 	}
-	room := livehooks.Of(&e.opts).Room
+	room := e.opts.Room
 	if room == nil || o.id.t.pool != &e.pool {
 		room = noRoom{}
 	}

@@ -14,16 +14,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/ratelog"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/live/held"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 	"github.com/tidewire/tidewire/internal/live/nest"
-	"github.com/tidewire/tidewire/internal/live/rowcheck"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 )
@@ -52,9 +49,6 @@ var (
 
 // Options configure an [Engine].
 type Options struct {
-	//lint:ignore U1000 livehooks.Of reaches it.
-	hookPoint
-
 	// Database is read and followed. It is required.
 	Database feed.Database
 	// SubquerySchema is [query.Catalog.Schema].
@@ -82,6 +76,10 @@ type Options struct {
 	// read: that entry shows the transaction later, in a frame without the number. Nil means that
 	// commits are not numbered.
 	Settled func(commit uint64, published []*Entry)
+	// Commits lets subscribers wait for the entries that Settled does not wait for. It may be nil.
+	Commits Commits
+	// Room is asked to end subscriptions when the engine is full. It may be nil.
+	Room Room
 	// Failed is called when an entry has ended because it grew beyond its bounds, or because its
 	// table can no longer serve it. The entry publishes no more, and the next [Engine.Acquire]
 	// makes a new one. Its holders still release it.
@@ -161,12 +159,8 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-type hookPoint = attach.Point[livehooks.Hooks[*Entry, Frame]]
-
 // Engine keeps live queries up to date. Its methods may be used concurrently.
 type Engine struct {
-	//lint:ignore U1000 rowcheck.EngineOf reaches it.
-	rowCheckPoint
 	rowChecks *rowChecks
 	taps      atomic.Pointer[[]feed.Sink] // see [rowChecks.Tap]
 
@@ -234,13 +228,6 @@ func orElse[T cmp.Ordered](v *T, d T) {
 
 // New makes an engine. It starts nothing: [Engine.Run] does.
 func New(o Options) *Engine {
-	if results := livehooks.Of(&o).Results; results != nil {
-		results.Harmless = harmlessVersions
-		results.Totals = totalsShapeOf
-		results.Unchanged = unchangedRows
-		results.Cost = costOf
-		results.SQL = sqlOf
-	}
 	e := &Engine{retention: retentionOf(o)}
 	orElse(&o.MaxEntries, 10_000)
 	orElse(&o.MaxRows, 10_000)
@@ -271,7 +258,6 @@ func New(o Options) *Engine {
 	e.tables, e.entries, e.ids = map[row.Name]*table{}, map[ident]*Entry{}, map[string]*Entry{}
 	e.pool = newPool(o.MaxEntries)
 	e.rowChecks = &rowChecks{Engine: e}
-	*rowcheck.EngineOf(e) = e.rowChecks
 	e.following, e.stopped = make(chan struct{}), make(chan struct{})
 	e.room.L, e.workers.cond.L = &sync.Mutex{}, &e.workers.mu
 	e.reads.init(e)

@@ -1,7 +1,5 @@
 package live
 
-import "github.com/tidewire/tidewire/internal/live/livehooks"
-
 // outlet is where the versions of an entry go: to [subscribers], to the [checkHolders] of a row
 // check, or to the viewers of a [sharedResult]. An entry keeps its outlet for life.
 type outlet interface {
@@ -34,7 +32,7 @@ func (s subscribers) publish(en *Entry, f Frame, g *group) {
 	en.e.stats.patches.Add(1)
 	noteVersion(en, f.Version, f.risk != nil)
 	if g != nil && g.span != nil {
-		livehooks.Of(&en.e.opts).Commits.PublishLate(en, f)
+		en.e.opts.Commits.PublishLate(en, f)
 	} else {
 		s.send(en, f)
 	}

@@ -16,8 +16,9 @@ func noteVersion(en *Entry, version uint64, mayRevoke bool) {
 	h.to = version
 }
 
-// harmlessVersions implements [livehooks.Results.Harmless].
-func harmlessVersions(en *Entry) (epoch string, from, to uint64) {
+// HarmlessVersions returns the last versions of the result between which no access was revoked.
+// The epoch is empty if the query has no rules.
+func (en *Entry) HarmlessVersions() (epoch string, from, to uint64) {
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	en.logMu.Lock()

@@ -9,7 +9,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/layout"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 )
 
 // risk is the access that a frame or a transaction may take away. Nobody may wait with such a
@@ -112,7 +111,7 @@ func (en *Entry) heldRow(key row.Value) row.Row {
 
 // assessesRisks does not depend on the present subscribers, because one may return: see [harmless].
 func assessesRisks(en *Entry) bool {
-	return livehooks.Of(&en.e.opts).Commits != nil && !en.ident.t.verdictOnly
+	return en.e.opts.Commits != nil && !en.ident.t.verdictOnly
 }
 
 // hasCheckedViewers reports whether viewers may lose rows that the entry's own window keeps.

@@ -7,7 +7,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/layout"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -21,8 +20,8 @@ import (
 type witness struct{ en *Entry }
 
 // revocationOf describes a risk of an entry for its subscribers.
-func revocationOf(en *Entry, r risk, latest uint64) livehooks.Revocation[*Entry] {
-	v := livehooks.Revocation[*Entry]{Result: en, Latest: latest}
+func revocationOf(en *Entry, r risk, latest uint64) Revocation {
+	v := Revocation{Result: en, Latest: latest}
 	if r.scope != movedRows {
 		return v
 	}

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -23,8 +22,8 @@ import (
 // a limit of its own. The hidden queries are declared on first use, so a reload needs no step for
 // them.
 
-// rowCheckPoint gives row guards the engine's [rowChecks].
-type rowCheckPoint = attach.Point[rowcheck.Engine]
+// RowChecks returns what row guards and documents need of the engine.
+func (e *Engine) RowChecks() rowcheck.Engine { return e.rowChecks }
 
 // rowChecks implements [rowcheck.Engine].
 type rowChecks struct {

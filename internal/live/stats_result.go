@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -28,16 +27,24 @@ func (b *readBatch) chargeEntries(took time.Duration) {
 	}
 }
 
-// costOf implements [livehooks.Results.Cost].
-func costOf(en *Entry) livehooks.Cost[*Entry] {
+// Cost is the work of the database for one result.
+type Cost struct {
+	Reads uint64
+	Time  time.Duration
+	// Shared is the result whose rows it shows, if any. That one has a cost of its own.
+	Shared *Entry
+}
+
+// Cost returns what the reads of the result have taken so far.
+func (en *Entry) Cost() Cost {
 	shared := en.sharedEntry()
 	en.mu.Lock()
 	defer en.mu.Unlock()
-	return livehooks.Cost[*Entry]{Reads: uint64(en.charged), Time: en.readTime, Shared: shared}
+	return Cost{Reads: uint64(en.charged), Time: en.readTime, Shared: shared}
 }
 
-// sqlOf implements [livehooks.Results.SQL].
-func sqlOf(en *Entry) string {
+// SQL returns the statement for the rows of the result, with literals in place of parameters.
+func (en *Entry) SQL() string {
 	en.mu.Lock()
 	bound := en.bound
 	en.mu.Unlock()

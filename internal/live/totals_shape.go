@@ -18,8 +18,9 @@ type totalsShape struct {
 	Limit   int             `json:"limit,omitempty"`
 }
 
-// totalsShapeOf implements [livehooks.Results.Totals].
-func totalsShapeOf(en *Entry) json.RawMessage {
+// TotalsShape returns the member origin.totals of the protocol, or nil if a client can predict none
+// of the query's values.
+func (en *Entry) TotalsShape() json.RawMessage {
 	q := en.Query()
 	counted := q.CountedRows()
 	if counted == nil {

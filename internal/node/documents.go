@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/budget"
 	"github.com/tidewire/tidewire/internal/hub"
-	"github.com/tidewire/tidewire/internal/live/rowcheck"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
@@ -73,7 +72,7 @@ func (n *Node) initDocuments() {
 	}
 	if n.queries != nil {
 		cfg.Database = o.Database
-		cfg.Engine = *rowcheck.EngineOf(n.queries)
+		cfg.Engine = n.queries.RowChecks()
 		cfg.Catalog = n.queries.Catalog
 	}
 	if o.Cluster != nil {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/internal/live/rowcheck"
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/node/keyreuse"
@@ -34,7 +33,7 @@ func (n *Node) initRowGuards() {
 		return
 	}
 	guards := rowguard.New(rowguard.Options{
-		Engine: *rowcheck.EngineOf(n.queries), Limit: n.opts.Limits.RowGuards, Waits: n.gate.Waits,
+		Engine: n.queries.RowChecks(), Limit: n.opts.Limits.RowGuards, Waits: n.gate.Waits,
 		Timeout: n.opts.CommandTimeout, Silence: n.opts.ReauthorizeInterval, Logger: n.log,
 		Unsupported: n.uncheckedReuse,
 	})
@@ -84,7 +83,7 @@ func (n *Node) newLedger(guards *rowguard.Guards) *keyreuse.Ledger {
 		delete(keepers, "document") // Their records need a table of the database.
 	}
 	ledger := keyreuse.New(guards, keyreuse.Options{
-		Engine: *rowcheck.EngineOf(n.queries), Database: n.opts.Database, Keepers: keepers, Timeout: n.opts.CommandTimeout, Logger: n.log,
+		Engine: n.queries.RowChecks(), Database: n.opts.Database, Keepers: keepers, Timeout: n.opts.CommandTimeout, Logger: n.log,
 	})
 	for _, link := range links {
 		link.Ledger = ledger

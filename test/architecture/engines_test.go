@@ -32,7 +32,7 @@ var engineFeatures = []string{
 	"internal/node/documents/reuse_*.go", "internal/node/objects/withheld*.go",
 	"internal/write/audience*.go", "internal/write/returning*.go",
 	"internal/query/admission*.go", "internal/query/deny_list*.go", "internal/query/candidates/*.go",
-	"internal/query/plans/admission*.go", "internal/write/exposure/*.go", "internal/base/narrowing/*.go",
+	"internal/write/exposure/*.go", "internal/base/narrowing/*.go",
 }
 
 // engineSwitches counts, by file, the switches over engines in shared code. A new database needs a

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
@@ -158,6 +157,3 @@ type Check interface {
 	// Release must be called once for each successful Acquire.
 	Release()
 }
-
-// EngineOf returns the slot for the row checks of a live query engine, or of a node's queries.
-func EngineOf(holder attach.Holder[Engine]) *Engine { return attach.Of(holder) }

@@ -12,7 +12,6 @@ import (
 	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node/access"
-	"github.com/tidewire/tidewire/internal/node/resultcost"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -44,7 +43,7 @@ func (a *API) listResults(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), time.Second/2)
 	defer cancel()
 	var local []Result
-	for _, found := range (*resultcost.ListerOf(&a.Queries.Config))(name, maxResults) {
+	for _, found := range a.Queries.Costliest(name, maxResults) {
 		local = append(local, Result{
 			Node: a.node(), Actor: found.Actor.ID, AsActor: a.asActor(ctx, name, found.Actor), Input: string(found.Input),
 			Subscribers: found.Subscribers, Reads: found.Reads, ReadMs: milliseconds(found.Time), SQL: found.SQL,

@@ -8,14 +8,13 @@ import (
 
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/live"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 	"github.com/tidewire/tidewire/internal/node/protocol/dialect"
 	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/wire"
 )
 
 // commits tells clients with several live queries when a commit is complete, so that they show it
-// in all of them at once. It implements [livehooks.Commits]. A client waits only for its own late
+// in all of them at once. It implements [live.Commits]. A client waits only for its own late
 // results, and only if it has asked for that.
 type commits struct {
 	queries  *Queries
@@ -177,7 +176,7 @@ func (c *commits) SettledLate(commit uint64, published []*live.Entry) {
 	})
 }
 
-func (c *commits) Revoked(r livehooks.Revocation[*live.Entry]) {
+func (c *commits) Revoked(r live.Revocation) {
 	doubtful := map[source.Client]*lists{}
 	c.eachClient([]*live.Entry{r.Result}, func(cl source.Client, l *lists) {
 		if r.RefutedBy == nil {

@@ -2,34 +2,43 @@ package queries
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/live"
-	"github.com/tidewire/tidewire/internal/node/resultcost"
+	"github.com/tidewire/tidewire/internal/node/access"
 )
 
-// costPoint gives the admin API [Queries.costliest].
-type costPoint = attach.Point[resultcost.Lister]
+// ResultCost is what an open result has cost. Its actor and input are those of one subscriber.
+type ResultCost struct {
+	Actor       access.Actor
+	Input       json.RawMessage
+	Subscribers int
+	Reads       uint64
+	Time        time.Duration
+	// SQL reads its rows, with literals in place of parameters.
+	SQL string
+}
 
-// costliest is a [resultcost.Lister]. The subscribers of a shared result count as one result,
-// whose cost includes that of their gates.
-func (qs *Queries) costliest(name string, limit int) (list []resultcost.Result) {
-	results, counted := map[*live.Entry]*resultcost.Result{}, map[*live.Entry]bool{}
-	charge := func(r *resultcost.Result, en *live.Entry) {
+// Costliest returns the results of a query whose reads have taken longest, in that order. The
+// subscribers of a shared result count as one result, whose cost includes that of their gates.
+func (qs *Queries) Costliest(name string, limit int) (list []ResultCost) {
+	results, counted := map[*live.Entry]*ResultCost{}, map[*live.Entry]bool{}
+	charge := func(r *ResultCost, en *live.Entry) {
 		if !counted[en] {
 			counted[en] = true
-			cost := qs.results.Cost(en)
+			cost := en.Cost()
 			r.Reads += cost.Reads
 			r.Time += cost.Time
 		}
 	}
 	for s, own := range qs.entriesOf(name) {
-		source := cmp.Or(qs.results.Cost(own).Shared, own)
+		source := cmp.Or(own.Cost().Shared, own)
 		r := results[source]
 		if r == nil {
-			r = &resultcost.Result{Actor: s.client.Actor(), Input: s.input}
+			r = &ResultCost{Actor: s.client.Actor(), Input: s.input}
 			results[source] = r
 		}
 		r.Subscribers++
@@ -38,7 +47,7 @@ func (qs *Queries) costliest(name string, limit int) (list []resultcost.Result) 
 	}
 	byCost := slices.SortedFunc(maps.Keys(results), func(a, b *live.Entry) int { return cmp.Compare(results[b].Time, results[a].Time) })
 	for _, en := range byCost[:min(limit, len(byCost))] {
-		results[en].SQL = qs.results.SQL(en)
+		results[en].SQL = en.SQL()
 		list = append(list, *results[en])
 	}
 	return list

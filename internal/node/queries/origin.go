@@ -30,7 +30,7 @@ type origin struct {
 func (qs *Queries) encodeOrigin(e *live.Entry) json.RawMessage {
 	q := e.Query()
 	o := originOf(q, qs.engine.Catalog(qs.ctx).Entities)
-	o.Totals = qs.results.Totals(e)
+	o.Totals = e.TotalsShape()
 	raw, err := wire.Marshal(o)
 	if err != nil {
 		qs.Logger.Error("the origin of a live query cannot be encoded", "query", q.Definition.Name, "error", err)

@@ -26,7 +26,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/budget"
 	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/internal/base/latency"
@@ -36,12 +35,10 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/live"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 	"github.com/tidewire/tidewire/internal/live/rowcheck"
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/node/protocol/dialect"
-	"github.com/tidewire/tidewire/internal/node/resultcost"
 	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/wire"
@@ -68,9 +65,6 @@ type Query struct {
 
 // Config is what [Queries] need. All of it is required, unless a field says otherwise.
 type Config struct {
-	//lint:ignore U1000 resultcost.ListerOf reaches it.
-	costPoint
-
 	Database feed.Database
 	// SubquerySchema is that of [live.Options].
 	SubquerySchema string
@@ -102,8 +96,6 @@ type Config struct {
 // Queries are the live queries of a node. Their methods may be called from any goroutine.
 type Queries struct {
 	Config
-	//lint:ignore U1000 rowcheck.EngineOf reaches it.
-	rowCheckPoint
 	// Latency times reads. It may be nil, and is set before Run.
 	Latency *latency.Histogram
 	engine  *live.Engine
@@ -116,7 +108,6 @@ type Queries struct {
 	plainReaders plainReaders
 	returning    returning
 	commits      commits
-	results      livehooks.Results[*live.Entry]
 	spares       spares
 	withdrawals  atomic.Uint64 // numbers the results of [subscription.withdraw]
 	tooLarge     *ratelog.Logger
@@ -140,6 +131,8 @@ func New(c Config) *Queries {
 		Database:   c.Database,
 		Publish:    qs.publish,
 		Settled:    qs.commits.settle,
+		Commits:    &qs.commits,
+		Room:       &qs.spares,
 		Failed:     qs.failed,
 		MaxEntries: c.Entries,
 		Logger:     c.Logger,
@@ -155,18 +148,12 @@ func New(c Config) *Queries {
 		RowSecurity:    c.RowSecurity,
 		Timed:          func(query string, began time.Time) { qs.Latency.Since(query, began) },
 	}
-	hooks := livehooks.Of(&options)
-	hooks.Commits = &qs.commits
-	hooks.Results = &qs.results
-	hooks.Room = &qs.spares
 	qs.engine = live.New(options)
-	*resultcost.ListerOf(&qs.Config) = qs.costliest
-	*rowcheck.EngineOf(qs) = *rowcheck.EngineOf(qs.engine)
 	return qs
 }
 
-// rowCheckPoint gives the node's row guards the checks of the engine.
-type rowCheckPoint = attach.Point[rowcheck.Engine]
+// RowChecks is [live.Engine.RowChecks].
+func (qs *Queries) RowChecks() rowcheck.Engine { return qs.engine.RowChecks() }
 
 // entryBytes bounds the memory of one result. An entry keeps half as many rows again as it shows,
 // and keeps a row with includes both as values and as JSON.

@@ -14,7 +14,7 @@ import (
 const maxSpareWait = time.Second
 
 // spares are the subscriptions that give way at the limits of the engine. They implement
-// [livehooks.Room].
+// [live.Room].
 type spares struct {
 	all    spare.Queues // in one group
 	ending sync.Mutex   // held while some are being ended

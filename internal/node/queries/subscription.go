@@ -14,7 +14,6 @@ import (
 	"github.com/tidewire/tidewire/internal/base/budget"
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/live"
-	"github.com/tidewire/tidewire/internal/live/livehooks"
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/internal/node/spare"
@@ -208,10 +207,10 @@ func (s *subscription) Begin(wire.Command) error {
 func (s *subscription) read() {
 	actor := attributes(s.client.Actor())
 	s.actor = actor
-	ctx := livehooks.WithCopy(s.queries.ctx, s.copy)
+	ctx := live.WithCopy(s.queries.ctx, s.copy)
 	s.readAsSpare = s.spare.Load()
 	if s.readAsSpare && !s.said {
-		ctx = livehooks.WithSpare(ctx)
+		ctx = live.WithSpare(ctx)
 	} else if s.said || s.queries.RelatedBytes > 0 && s.queries.returning.has(s.returnKey()) {
 		ctx = budget.WithAdmission(ctx)
 	}
@@ -343,7 +342,7 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 		}
 	}
 	if since != nil && s.together {
-		epoch, from, to := s.queries.results.Harmless(e)
+		epoch, from, to := e.HarmlessVersions()
 		r.Harmless = &wire.Versions{Epoch: epoch, From: from, To: to}
 	}
 	if o.Offset == fresh {
@@ -354,7 +353,7 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 		// orderSum, and takes the key and a denial from the snapshot. The rows of a repeated
 		// request may be replaced before its answer arrives.
 		if since != nil && !s.said && len(have) == 0 && s.edits && s.orderSum {
-			have = s.queries.results.Unchanged(e, since.Sum)
+			have = e.UnchangedRows(since.Sum)
 		}
 	}
 	s.lists.mu.Lock()

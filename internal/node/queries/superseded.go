@@ -34,7 +34,7 @@ func (s *subscription) superseded(e *live.Entry, t *transfer, at hub.Position) b
 	if e.SnapshotSize() < max(rest/2, s.queries.partBytes()) {
 		return true
 	}
-	epoch, harmlessFrom, _ := s.queries.results.Harmless(e)
+	epoch, harmlessFrom, _ := e.HarmlessVersions()
 	if time.Since(t.began) >= timing.Transfer.Duration() {
 		// Any change counts now, since a result does not hear of a row that is revoked after it has
 		// left.

@@ -46,7 +46,7 @@ type guardAnswer struct {
 
 // configureGuards notes each verdict that the engine announces.
 func (tr *trial) configureGuards() {
-	gs := &guards{engine: *rowcheck.EngineOf(tr.e.Engine), byCheck: map[rowcheck.Check]*guard{}}
+	gs := &guards{engine: tr.e.Engine.RowChecks(), byCheck: map[rowcheck.Check]*guard{}}
 	tr.guards = gs
 	gs.engine.Configure(1000, func(c rowcheck.Check) {
 		tr.mu.Lock()

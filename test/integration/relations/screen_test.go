@@ -271,7 +271,7 @@ func TestViewerReadsAloneWhatItsChecksCannotDecide(t *testing.T) {
 
 func TestMembershipsAreReadOnceForAllResultsAndRowGuards(t *testing.T) {
 	withChat(t, live.Options{}, func(t *testing.T, b *board) {
-		guards := *rowcheck.EngineOf(b.Engine)
+		guards := b.Engine.RowChecks()
 		guards.Configure(10, func(rowcheck.Check) {})
 		b.open("messages", channel2, 2)
 		b.open("messages", channel1, 1)

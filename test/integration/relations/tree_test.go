@@ -183,7 +183,7 @@ func TestTotalWhoseRowsTheFeedLacksIsReadAsDeclared(t *testing.T) {
 func TestRowGuardCostsWhatAQueryByKeyCosts(t *testing.T) {
 	withTree(t, func(t *testing.T, b *board) {
 		b.write(nil, growTree)
-		checks := *rowcheck.EngineOf(b.Engine)
+		checks := b.Engine.RowChecks()
 		checks.Configure(100, func(rowcheck.Check) {})
 		open := func(id, actor int) *guard {
 			g := &guard{id: id}
