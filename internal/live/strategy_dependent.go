@@ -171,8 +171,8 @@ func (d *dependent) beginLocked(rd *reading) intake {
 	return dropping
 }
 
-// mayBorrowLocked reports whether the next read may take includes and inner rows from memory. It may
-// not if the clock, an incomplete watch or an outage can have changed them unnoticed.
+// mayBorrowLocked reports whether the next read may take includes and inner rows from memory. It
+// may not if the clock, an incomplete watch or an outage can have changed them unnoticed.
 func (d *dependent) mayBorrowLocked() bool {
 	q := d.en.plan.q
 	clock := q.Clock

@@ -357,7 +357,7 @@ func (b *bound) narrow(t *row.Table) *Range {
 		if b.like == nil {
 			return nil
 		}
-		return narrowToPrefix(g, b.like)
+		return narrowToPrefix(g, b.like.Pattern)
 	default:
 		return nil
 	}

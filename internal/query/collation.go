@@ -201,7 +201,7 @@ func (b *bound) isUndecided(r row.Row) bool {
 		return !slices.Contains(b.list, v) && slices.ContainsFunc(b.list, mayEqual)
 	case b.like != nil:
 		isKnown := b.folding.Knows(v.Text()) && b.folding.Knows(b.value.Text())
-		return !b.like.Match(v.Text()) && (!isKnown || b.caseless.Match(v.Text()))
+		return !b.like.Match(v.Text()) && (!isKnown || b.like.caseless.Match(v.Text()))
 	case b.col2 >= 0:
 		other = r[b.col2]
 	}

@@ -66,9 +66,14 @@ type boundTest struct {
 	col      int
 	col2     int
 	value    row.Value
-	like     *like.Pattern
-	caseless *like.Pattern // of a collated LIKE: the same pattern, but in any case
+	like     *likeTest
 	clock    *clockTest
+}
+
+// likeTest is the pattern of a LIKE.
+type likeTest struct {
+	*like.Pattern
+	caseless *like.Pattern // of a collated LIKE: the same pattern, but in any case
 }
 
 // Bind gives a query its parameters. If the predicate cannot use the input, the error wraps
@@ -200,13 +205,14 @@ func (in values) bind(n *node) (b *bound, err error) {
 			}
 			break
 		}
-		if b.like, err = like.Compile(b.value.Text(), n.escape, n.fold); err != nil {
+		b.like = &likeTest{}
+		if b.like.Pattern, err = like.Compile(b.value.Text(), n.escape, n.fold); err != nil {
 			return nil, fmt.Errorf("%w: parameter %s: %w", ErrInput, n.arg.param, err)
 		}
 		b.like.Cut = n.dynamic
 		b.byLocale = n.byLocale && n.arg.substring && row.FoldsCase.Knows(b.value.Text())
 		if n.folding != row.FoldsNothing {
-			b.caseless, err = like.Compile(b.value.Text(), n.escape, true)
+			b.like.caseless, err = like.Compile(b.value.Text(), n.escape, true)
 		}
 	}
 	return b, err

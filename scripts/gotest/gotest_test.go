@@ -15,7 +15,7 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-const hub = module + "/hub"
+const hub = module + "/internal/hub"
 
 func resultsOf(t *testing.T, events ...event) (found *results, printed string) {
 	t.Helper()
@@ -110,12 +110,12 @@ func TestRaceDetectorFollowsGoroutines(t *testing.T) {
 }
 
 func TestRaceDetectorLeavesOutTheWholeServer(t *testing.T) {
-	list := strings.ReplaceAll(`M/hub fmt
-M/hub [M/hub.test] fmt
-M/hub.test fmt M/hub [M/hub.test]
-M/demo.test M M/hub
-M/client.test M [M/client.test]
-M.test M [M.test]
+	list := strings.ReplaceAll(`M/internal/hub fmt
+M/internal/hub [M/internal/hub.test] fmt
+M/internal/hub.test fmt M/internal/hub [M/internal/hub.test]
+M/internal/cli.test M/internal/node M/internal/hub
+M/client.test M/internal/node [M/client.test]
+M/internal/node.test M/internal/node [M/internal/node.test]
 `, "M", module)
 	if diff := cmp.Diff([]string{"./internal/hub"}, withoutServer(list)); diff != "" {
 		t.Error(diff)

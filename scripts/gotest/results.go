@@ -19,7 +19,8 @@ const module = "github.com/tidewire/tidewire"
 // event is a line of go test -json.
 type event struct{ Action, Package, Test, Output string }
 
-// name identifies a test. Its package is relative, as in ./internal/hub, and an empty test is the package.
+// name identifies a test. Its package is relative, as in ./internal/hub, and an empty test is the
+// package.
 type name struct{ pkg, test string }
 
 type state int

@@ -1,6 +1,7 @@
 package architecture_test
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -16,42 +17,33 @@ import (
 
 const module = "github.com/tidewire/tidewire"
 
-// A layer may import itself and the layers below it. An area is a package with all below its path,
-// and a package belongs to the longest area that contains it.
-var layers = [][]string{
-	{"internal"},
-	{"wire", "hub", "stream", "auth", "mutation", "presence", "object"},
-	{"live", "internal/db"},
-	{"node", "internal/node", "storage"},
-	{root},
-	{"cmd"},
-}
+// layers are the areas of internal, from the top. An area may import itself, those below it, and
+// public packages other than the root.
+var layers = []string{"cli", "doctor", "server", "node", "write", "live", "rls", "query", "db", "hub", "base"}
 
 // root is the package tidewire.
 const root = "."
 
-// apart lists groups of areas that must not import each other.
+// publicImports has the highest area that the public packages in a folder may import. Those that
+// are not listed may import only base.
+var publicImports = map[string]string{
+	root: "node", "cmd": "cli", "storage": "db", "client": "db", "ws": "hub",
+}
+
+// apart lists groups of folders that must not import each other.
 var apart = [][][]string{
-	{{"node", "internal/node"}, {"storage"}},
+	// A program links only the databases that it chooses.
+	{{root, "internal/node"}, {"storage"}},
 	// A source knows no other source and no protocol, and a protocol knows no source.
-	{{"internal/node/channels"}, {"internal/node/queries"}, {"internal/node/protocol/native", "internal/node/protocol/gows", "internal/node/protocol/sse", "internal/node/protocol/fallback"}},
+	{{"internal/node/channels"}, {"internal/node/queries"}, protocols},
 	// A session serves any source in any protocol.
-	{{"internal/node/session"}, {"internal/node/channels", "internal/node/queries", "internal/node/protocol/native", "internal/node/protocol/gows"}},
+	{{"internal/node/session"}, {"internal/node/channels", "internal/node/queries"}},
+	{{"internal/node/session"}, protocols[:2]},
 }
 
-// standalone says what the areas outside the layers may import, beside their own packages. Nothing
-// but cmd and these rows imports them.
-var standalone = map[string][]string{
-	"ackbus":  {"wire"},
-	"client":  {"wire", "presence", "internal/db/row", "internal/base/backoff", "internal/base/claims", "internal/base/fault", "internal/base/nested", "internal/base/rawjson", "internal/base/rowedit"},
-	"console": {},
-	"demo":    {root, "auth", "client/durable", "stream", "storage/sqlite", "internal/query", "internal/db/row", "internal/base/exact"},
-	"ws":      {"hub", "auth", "internal/base/backoff", "internal/base/budget", "internal/base/exact", "internal/testenv"},
-}
-
-// exceptions are the imports that the rules would reject.
-var exceptions = map[string]string{
-	"internal/node/protocol/gows": "ws", // It speaks that library's protocol.
+var protocols = []string{
+	"internal/node/protocol/native", "internal/node/protocol/gows",
+	"internal/node/protocol/sse", "internal/node/protocol/fallback",
 }
 
 func inArea(pkg, area string) bool { return pkg == area || strings.HasPrefix(pkg, area+"/") }
@@ -60,40 +52,30 @@ func inAnyArea(pkg string, areas []string) bool {
 	return slices.ContainsFunc(areas, func(area string) bool { return inArea(pkg, area) })
 }
 
-// layerOf returns the index of a package's layer, or -1.
+// layerOf returns the index of a package's area in layers, or -1.
 func layerOf(pkg string) int {
-	layer, longest := -1, 0
-	for i, areas := range layers {
-		for _, area := range areas {
-			if inArea(pkg, area) && len(area) > longest {
-				layer = i
-				longest = len(area)
-			}
-		}
+	return slices.IndexFunc(layers, func(area string) bool { return inArea(pkg, "internal/"+area) })
+}
+
+// highestImport returns the index of the highest layer that a package may import, or -1.
+func highestImport(pkg string) int {
+	if inArea(pkg, "internal") {
+		return layerOf(pkg)
 	}
-	return layer
+	top, _, _ := strings.Cut(pkg, "/")
+	return slices.Index(layers, cmp.Or(publicImports[top], "base"))
 }
 
 // whyNotImport returns the rule that an import within this module breaks, or "".
 func whyNotImport(pkg, imported string) string {
-	area, _, _ := strings.Cut(pkg, "/")
-	if allowed, ok := standalone[area]; ok {
-		if inArea(imported, area) || slices.Contains(allowed, imported) {
-			return ""
-		}
-		return "its row in standalone does not list that"
-	}
-	if area == "cmd" || exceptions[pkg] == imported {
-		return ""
-	}
-	from, to := layerOf(pkg), layerOf(imported)
+	from, to := highestImport(pkg), layerOf(imported)
 	switch {
-	case from < 0 || to < 0:
+	case from < 0 || to < 0 && inArea(imported, "internal"):
 		return "one of them is in no layer"
-	case from < to:
+	case to >= 0 && to < from:
 		return "that is in a higher layer"
-	case pkg == root && inArea(imported, "storage"):
-		return "a program links only the databases that it chooses"
+	case imported == root && pkg != "internal/cli/demo": // The demo is an application.
+		return "the root is a facade for users"
 	}
 	for _, groups := range apart {
 		own := slices.IndexFunc(groups, func(areas []string) bool { return inAnyArea(pkg, areas) })
@@ -112,23 +94,25 @@ func TestLayersRejectWhatTheyShould(t *testing.T) {
 		allowed       bool
 	}{
 		{"internal/node/objects", "internal/node/requests", true},
+		{"internal/write", "internal/live", true},
+		{"internal/live", "wire", true},
 		{"storage/postgres", "internal/db/sqltext", true},
-		{root, "internal/node/session", true},
-		{"internal/server", "demo", true},
-		{"internal/base/budget", "wire", false},
-		{"hub", "internal/db/sqltext", false},
-		{"live", "internal/node/rowguard", false},
-		{"internal/rls", "storage/postgres", false},
+		{root, "internal/node", true},
+		{"internal/cli/demo", root, true},
+		{"internal/server", "internal/doctor", false},
+		{"internal/hub", "internal/db/sqltext", false},
+		{"internal/live", "internal/node/rowguard", false},
+		{"internal/db/sqlitelog", "internal/query", false},
+		{"internal/live", "internal/testenv", false},
 		{"internal/node/documents", "storage/sqlite", false},
-		{"storage/sqlite", "internal/node/access", false},
+		{"storage/sqlite", "internal/live", false},
 		{"internal/node/channels", "internal/node/queries", false},
 		{"internal/node/protocol/native", "internal/node/channels", false},
 		{"internal/node/session", "internal/node/protocol/native", false},
-		{"internal/node/session", root, false},
+		{"internal/server", root, false},
 		{root, "storage/redis", false},
-		{root, "client", false},
-		{"client", "hub", false},
-		{"unknown", "wire", false},
+		{"auth", "internal/db/row", false},
+		{"internal/unknown", "wire", false},
 	} {
 		if why := whyNotImport(c.pkg, c.imported); (why == "") != c.allowed {
 			t.Errorf("whyNotImport(%q, %q) = %q, want allowed = %v", c.pkg, c.imported, why, c.allowed)
@@ -137,13 +121,13 @@ func TestLayersRejectWhatTheyShould(t *testing.T) {
 }
 
 // pure packages stay on the standard library.
-var pure = []string{"internal/db/walltime", "internal/db/sqltext", "internal/db/sqldialect", "internal/query/syntax", "internal/query/like", "internal/live/route", "internal/base/rejection", "internal/base/narrowing", "internal/db/sqlinfo", "internal/db/sqltx", "internal/db/rowstream", "internal/base/claims", "internal/base/exact", "wire", "presence", "stream", "mutation", "ackbus", "internal/db/row", "internal/query", "internal/db/feed", "internal/write", "live", "internal/base/backoff", "internal/base/budget", "internal/base/dial"}
+var pure = []string{"internal/db/walltime", "internal/db/sqltext", "internal/db/sqldialect", "internal/query/syntax", "internal/query/like", "internal/live/route", "internal/base/rejection", "internal/base/narrowing", "internal/db/sqlinfo", "internal/db/sqltx", "internal/db/rowstream", "internal/base/claims", "internal/base/exact", "wire", "internal/hub/presence", "stream", "mutation", "ackbus", "internal/db/row", "internal/query", "internal/db/feed", "internal/write", "internal/live", "internal/base/backoff", "internal/base/budget", "internal/base/dial"}
 
-// drivers are known to cmd/tidewire, and to the packages that are about them.
+// drivers are known to internal/cli, and to the packages that are about them.
 var drivers = map[string][]string{
 	"github.com/alecthomas/kong":       nil,
-	"github.com/KimMachineGun":         nil,
-	"github.com/knadh/koanf":           {"internal/server/config"},
+	"github.com/KimMachineGun":         {"internal/server/resources"},
+	"github.com/knadh/koanf":           {"internal/server/config", "internal/server/configfile"},
 	"cel.dev/cel-go":                   {"internal/server/celrules", "internal/server"},
 	"github.com/ncruces/go-sqlite3":    {"storage/sqlite", "internal/cli/testdb"},
 	"github.com/jackc/pgx":             {"storage/postgres", "storage/postgres/pglog", "storage/postgres/internal/connpool", "internal/server/config", "internal/doctor/checks", "internal/cli/typegen", "internal/cli/testdb"},
@@ -184,7 +168,7 @@ func TestImportsPointOneWay(t *testing.T) {
 			continue
 		}
 		pkg := path.Dir(filepath.ToSlash(file))
-		if pkg == "cmd/tidewire" || strings.HasPrefix(pkg, "examples/") || strings.HasPrefix(pkg, "test/") || pkg == "internal/testenv/app" {
+		if inAnyArea(pkg, []string{"examples", "test", "internal/testenv"}) {
 			continue
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
@@ -204,8 +188,8 @@ func TestImportsPointOneWay(t *testing.T) {
 				t.Errorf("%s: a pure package imports %s", file, imported)
 			}
 			for driver, owners := range drivers {
-				if strings.HasPrefix(imported, driver) && !slices.Contains(owners, pkg) {
-					t.Errorf("%s: only cmd/tidewire and %q may import %s", file, owners, imported)
+				if strings.HasPrefix(imported, driver) && pkg != "internal/cli" && !slices.Contains(owners, pkg) {
+					t.Errorf("%s: only internal/cli and %q may import %s", file, owners, imported)
 				}
 			}
 		}

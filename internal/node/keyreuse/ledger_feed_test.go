@@ -35,7 +35,7 @@ func TestReuseShowsWhileDeletionsFillTheQueue(t *testing.T) {
 
 func TestWriteHasItsRowReadWhileTheFeedFillsTheQueue(t *testing.T) {
 	t.Parallel()
-	l := New(nil, Options{})
+	l := New(nil, Options{Keepers: map[string]*Keeper{"object": {}}})
 	l.audiences = map[string]rowcheck.Audience{"note": {Key: []string{"id"}}}
 	for i := range roomFor(feed.Insert) {
 		l.queueLocked(rowID{key: strconv.Itoa(i)}, rowEvent{op: feed.Insert})

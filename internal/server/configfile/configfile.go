@@ -54,8 +54,8 @@ func (l *Loader) Load() (config.Config, string, error) {
 	return cfg, path, err
 }
 
-// LoadAgain is Load for a server that has started with a file, or with [None]. A file that was there
-// at the start must be there, with settings. Without them it is about to be replaced, and the
+// LoadAgain is Load for a server that has started with a file, or with [None]. A file that was
+// there at the start must be there, with settings. Without them it is about to be replaced, and the
 // defaults would revoke every key.
 func (l *Loader) LoadAgain(file string) (config.Config, error) {
 	if file != None {

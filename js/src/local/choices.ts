@@ -1,6 +1,6 @@
 /**
- * Adds the inputs `filter` and `sort` to the shape of a query, as internal/query/filter.go does on the
- * server. The cases in spec/vectors/filter.json hold both to the same results.
+ * Adds the inputs `filter` and `sort` to the shape of a query, as internal/query/filter.go does on
+ * the server. The cases in spec/vectors/filter.json hold both to the same results.
  *
  * There is no shape for what the server would reject, nor for a test that only the database can
  * decide: `some`, `none`, and a comparison under a collation that the page does not know.

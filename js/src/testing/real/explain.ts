@@ -3,7 +3,7 @@ import type { QueryRef } from '../../held/definitions.js'
 import { requestOnce } from '../../server/request.js'
 import type { RecordId } from '../../write/tx.js'
 
-/** What the server says when it has started: see `testFacts` in internal/cli. */
+/** What the server says when it has started: see `testFacts` in internal/cli/testserver. */
 export interface Facts {
   readonly url: string
   readonly key: string
