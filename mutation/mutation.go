@@ -40,7 +40,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/activity"
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/internal/base/exact"
 	"github.com/tidewire/tidewire/internal/base/narrowing"
@@ -81,16 +80,14 @@ type Call struct {
 	// now.
 	Sent time.Duration
 
-	after []func()
-	//lint:ignore U1000 narrowedOf reaches it through a promoted method.
-	narrowedMark
+	after     []func()
+	narrowing narrowing.State
 }
 
-type narrowedMark = attach.Point[narrowing.State]
-
-// narrowedOf returns how the call's answer has been limited. A declared write sets that state,
-// which is stored with the answer and restored for a repetition.
-func narrowedOf(c *Call) *narrowing.State { return attach.Of(c) }
+// Narrowing returns how the call's answer has been limited to the columns that its actor can query.
+// A node sets that state, which is stored with the answer and restored for a repetition. A
+// mutation's function has no use for it, and must not change it.
+func (c *Call) Narrowing() *narrowing.State { return &c.narrowing }
 
 // After runs f once the transaction is committed, and before the client gets its answer.
 func (c *Call) After(f func()) { c.after = append(c.after, f) }
@@ -212,7 +209,7 @@ type kept struct {
 	Records []Record        `json:"records,omitempty"`
 	Row     json.RawMessage `json:"row,omitempty"`
 	Refusal *Refusal        `json:"refusal,omitempty"`
-	// Narrowed is the mark of [narrowedOf]. An answer without rows needs none.
+	// Narrowed is the mark of [Call.Narrowing]. An answer without rows needs none.
 	Narrowed bool `json:"narrowed,omitempty"`
 	// Unconfirmed is unknown to earlier releases, which therefore repeat only Result and Row.
 	Unconfirmed *narrowing.Unconfirmed `json:"unconfirmed,omitempty"`
@@ -303,8 +300,8 @@ func (m Mutation) once(ctx context.Context, c *Call, hash []byte, keep time.Dura
 				a.Row, k.Row = r.Row, r.Row
 			}
 		}
-		k.Narrowed = narrowedOf(c).Narrowed && (result != nil || k.Row != nil)
-		k.Unconfirmed = narrowedOf(c).Unconfirmed
+		k.Narrowed = c.narrowing.Narrowed && (result != nil || k.Row != nil)
+		k.Unconfirmed = c.narrowing.Unconfirmed
 		if result != nil && !k.Narrowed && len(records) == 0 {
 			k.Name = c.Name
 		}

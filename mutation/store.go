@@ -54,8 +54,8 @@ func (k *Kept) read(c *Call, hash []byte) (Answer, error) {
 	if err := json.Unmarshal(k.Answer, &was); err != nil {
 		return Answer{}, fmt.Errorf("mutation: the stored result cannot be read: %w", err)
 	}
-	narrowedOf(c).Narrowed = was.Narrowed
-	narrowedOf(c).Unconfirmed = was.Unconfirmed
+	c.narrowing.Narrowed = was.Narrowed
+	c.narrowing.Unconfirmed = was.Unconfirmed
 	return was.answer()
 }
 

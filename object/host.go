@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/objectlog"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -50,8 +49,6 @@ type Options struct {
 
 // Host runs the events of objects in this process. Its methods may be used concurrently.
 type Host struct {
-	//lint:ignore U1000 objectlog.LinkOf reaches it.
-	logPoint
 	opts    Options
 	seed    maphash.Seed
 	shards  [64]shard
@@ -62,9 +59,10 @@ type Host struct {
 	published, delivered, cut      atomic.Uint64
 
 	making sync.Mutex // held while room is made; taken before all others
-}
 
-type logPoint = objectlog.Point
+	observing sync.RWMutex // guards observers, which only grow
+	observers []func(id string)
+}
 
 type shard struct {
 	mu      sync.Mutex // guards objects and instance.events; taken after instance.mu
@@ -117,8 +115,6 @@ func NewHost(opts Options) (*Host, error) {
 		opts.Log = stream.NewMemory(stream.MemoryOptions{})
 	}
 	h := &Host{opts: opts, seed: maphash.MakeSeed(), backlog: "backlog over 1 MiB"}
-	objectlog.LinkOf(h).Store = opts.Log
-	objectlog.LinkOf(h).Lifetime = opts.Retain.Age
 	if opts.MaxBacklog != DefaultBacklog {
 		h.backlog = fmt.Sprintf("backlog over %d bytes", opts.MaxBacklog)
 	}
@@ -126,6 +122,27 @@ func NewHost(opts Options) (*Host, error) {
 		h.shards[i].objects = map[string]*instance{}
 	}
 	return h, nil
+}
+
+// Options returns the host's options, with the defaults in place of zero values.
+func (h *Host) Options() Options { return h.opts }
+
+// OnAppend adds a function that gets the id of an object after each successful append to its log
+// through this host. The function runs before the append returns, so it must not block.
+func (h *Host) OnAppend(f func(id string)) {
+	h.observing.Lock()
+	defer h.observing.Unlock()
+	h.observers = append(h.observers, f)
+}
+
+// noteAppend calls the functions of [Host.OnAppend].
+func (h *Host) noteAppend(id string) {
+	h.observing.RLock()
+	observers := h.observers
+	h.observing.RUnlock()
+	for _, f := range observers {
+		f(id)
+	}
 }
 
 // IdleTimeout returns [Options.IdleTimeout], or its default.

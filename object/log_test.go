@@ -396,3 +396,21 @@ func TestLogMayBeTrimmedAndReset(t *testing.T) {
 		}
 	}
 }
+
+func TestEachObserverLearnsOfAnAppend(t *testing.T) {
+	t.Parallel()
+	h, err := object.NewHost(object.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got string
+	h.OnAppend(func(id string) { got += "first " + id })
+	h.OnAppend(func(id string) { got += ", second " + id })
+	err = h.Do(t.Context(), "a", func(ctx context.Context, e *object.Event) error {
+		_, err := e.Append(ctx, "text", "")
+		return err
+	})
+	if want := "first a, second a"; err != nil || got != want {
+		t.Errorf("the observers got %q, %v, want %q", got, err, want)
+	}
+}

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/tidewire/tidewire/internal/base/logs"
 )
 
 // MemoryOptions configures a [Memory].
@@ -38,8 +36,6 @@ type Memory struct {
 	now      func() time.Time
 	bytes    atomic.Int64
 	writers  writers
-	//lint:ignore U1000 logs.AnnexesOf reaches it.
-	annexPoint
 
 	first string       // the epoch of all names that never lost a log
 	seed  maphash.Seed // for the buckets
@@ -50,9 +46,8 @@ type Memory struct {
 	// A name without a log has the epoch of its bucket. So when a name loses its log, its epoch
 	// changes, and only few other names are affected.
 	removed []uint32
+	annexes map[string]*Memory
 }
-
-type annexPoint = logs.AnnexPoint
 
 // buckets is the number of groups of names that share an epoch while they have no log.
 const buckets = 1 << 16
@@ -60,6 +55,7 @@ const buckets = 1 << 16
 // NewMemory makes a store.
 func NewMemory(opts MemoryOptions) *Memory {
 	m := &Memory{maxLogs: opts.MaxLogs, maxBytes: opts.MaxBytes, now: opts.Now, logs: map[string]*memoryLog{}, first: NewEpoch(), seed: maphash.MakeSeed()}
+	m.annexes = map[string]*Memory{}
 	if m.maxLogs <= 0 {
 		m.maxLogs = 100_000
 	}
@@ -69,9 +65,22 @@ func NewMemory(opts MemoryOptions) *Memory {
 	if m.now == nil {
 		m.now = time.Now
 	}
-	logs.AnnexesOf(m).Names = m.names
-	logs.AnnexesOf(m).Now = m.now
 	return m
+}
+
+// Annex returns a second store, which lasts as long as this one and takes none of its room. The
+// first call with a name makes it with opts, where a nil Now means this store's clock. Later calls
+// return the same store. A node keeps the records of its row guards in annexes.
+func (m *Memory) Annex(name string, opts MemoryOptions) *Memory {
+	if opts.Now == nil {
+		opts.Now = m.now
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.annexes[name] == nil {
+		m.annexes[name] = NewMemory(opts)
+	}
+	return m.annexes[name]
 }
 
 // NewEpoch returns a new, random epoch.

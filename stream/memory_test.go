@@ -461,3 +461,21 @@ func TestManySmallLogsOfAClientCountAsOne(t *testing.T) {
 		}
 	}
 }
+
+func TestAnnexIsMadeOnceWithItsOwnLogsAndTheSameClock(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1000, 0)
+	m := stream.NewMemory(stream.MemoryOptions{Now: func() time.Time { return now }})
+	annex := m.Annex("a", stream.MemoryOptions{})
+	if _, err := annex.Append(t.Context(), "log", []byte("1"), stream.AppendOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	page, err := m.Annex("a", stream.MemoryOptions{}).Read(t.Context(), "log", stream.Position{}, 9)
+	if err != nil || len(page.Entries) != 1 || !page.Entries[0].Time.Equal(now) {
+		t.Errorf("the annex has %+v, %v, want one entry of %v", page.Entries, err, now)
+	}
+	others := append(m.Names(""), m.Annex("b", stream.MemoryOptions{}).Names("")...)
+	if len(others) > 0 {
+		t.Errorf("the store and another annex have the logs %q, want none", others)
+	}
+}

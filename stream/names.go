@@ -6,8 +6,9 @@ import (
 	"github.com/tidewire/tidewire/internal/base/logs"
 )
 
-// names implements [logs.Annexes].Names. It does not count as a use of the logs.
-func (m *Memory) names(prefix string) (names []string) {
+// Names returns the names with a prefix whose logs have entries, in no order. It does not count as
+// a use of the logs.
+func (m *Memory) Names(prefix string) (names []string) {
 	var matching []*memoryLog
 	m.mu.Lock()
 	for name, l := range m.logs {

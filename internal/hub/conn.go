@@ -82,7 +82,7 @@ type Conn struct {
 	rest      *remainder
 	self      Sub // membership in Hub.everyone
 	subs      subSet
-	valves    *valve // the first of a list, which is nearly always empty
+	valves    *Valve // the first of a list, which is nearly always empty
 	lanes     *laneSet
 	closing   *closing
 }

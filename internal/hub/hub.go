@@ -126,9 +126,6 @@ var (
 
 // Hub has connections and channels. Its methods may be called from any goroutine.
 type Hub struct {
-	//lint:ignore U1000 barrier.ValveCloserOf reaches it.
-	valvePoint
-
 	opts     Options
 	framings [MaxForms]framing
 	started  time.Time
@@ -155,7 +152,6 @@ type Hub struct {
 // New makes a hub. It starts nothing: see [Hub.Run].
 func New(opts Options) *Hub {
 	h := &Hub{opts: opts.withDefaults(), started: time.Now(), none: make(chan struct{}), ready: make(chan struct{})}
-	*barrier.ValveCloserOf(h) = (*Conn).closeValve
 	h.framings = newFramings(opts.Framings)
 	h.pool.max = h.opts.MaxTasks
 	h.pool.idle = sync.NewCond(&h.pool.mu)

@@ -2,22 +2,21 @@ package hub
 
 import (
 	"slices"
-
-	"github.com/tidewire/tidewire/internal/base/attach"
-	"github.com/tidewire/tidewire/internal/hub/barrier"
 )
 
-// valvePoint lets row guards call [Conn.closeValve].
-type valvePoint = attach.Point[func(c *Conn, channel string) barrier.Valve]
-
-// valve implements [barrier.Valve]. It belongs to the name of a channel, not to a membership, so it
-// also covers one that begins later.
-type valve struct {
+// Valve holds back what one channel publishes to one connection, while the other members get it.
+// It belongs to the name of a channel, not to a membership, so it also covers one that begins
+// later. Its methods may be called from any goroutine.
+//
+// It holds at most half of what the connection's queue does, and the member is told how many
+// further publications it has missed. Publications of a log are not held: the member is behind, and
+// whoever reads the log for it decides when it gets them.
+type Valve struct {
 	conn    *Conn
 	channel string
 
 	// Guarded by the connection's mu.
-	next  *valve
+	next  *Valve
 	held  []heldFrame
 	bytes int
 	count uint64
@@ -31,15 +30,16 @@ type heldFrame struct {
 	number uint64 // the valve's count after the last of its publications
 }
 
-func (c *Conn) closeValve(channel string) barrier.Valve {
+// CloseValve begins to hold back what a channel publishes to the connection.
+func (c *Conn) CloseValve(channel string) *Valve {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.valves = &valve{conn: c, channel: channel, next: c.valves}
+	c.valves = &Valve{conn: c, channel: channel, next: c.valves}
 	return c.valves
 }
 
 // valveLocked returns the valve of a channel, or nil.
-func (c *Conn) valveLocked(ch *channel) *valve {
+func (c *Conn) valveLocked(ch *channel) *Valve {
 	v := c.valves
 	for v != nil && v.channel != ch.name {
 		v = v.next
@@ -49,7 +49,7 @@ func (c *Conn) valveLocked(ch *channel) *valve {
 
 // holdLocked keeps a publication from a member. If replay is true, the caller must call c.replay(s)
 // without the lock.
-func (v *valve) holdLocked(s *Sub, f *frame, st *fanStats) (replay bool) {
+func (v *Valve) holdLocked(s *Sub, f *frame, st *fanStats) (replay bool) {
 	c := v.conn
 	if s.pos != nil && f.offset != 0 {
 		if s.pos.Behind || f.offset <= s.pos.Offset {
@@ -79,31 +79,35 @@ func (v *valve) holdLocked(s *Sub, f *frame, st *fanStats) (replay bool) {
 	return false
 }
 
-func (v *valve) Count() uint64 {
+// Count returns how many publications have reached the valve so far.
+func (v *Valve) Count() uint64 {
 	v.conn.mu.Lock()
 	defer v.conn.mu.Unlock()
 	return v.count
 }
 
-func (v *valve) Release(count uint64) {
+// Release delivers those that had reached it when Count returned count.
+func (v *Valve) Release(count uint64) {
 	v.conn.mu.Lock()
 	v.deliverAndUnlock(count)
 }
 
-func (v *valve) Open() {
+// Open delivers all that it holds, and removes the valve.
+func (v *Valve) Open() {
 	v.conn.mu.Lock()
 	v.removeLocked()
 	v.deliverAndUnlock(v.count)
 }
 
-func (v *valve) Discard() {
+// Discard removes the valve, and drops what it holds.
+func (v *Valve) Discard() {
 	v.conn.mu.Lock()
 	defer v.conn.mu.Unlock()
 	v.removeLocked()
 	v.held = nil
 }
 
-func (v *valve) removeLocked() {
+func (v *Valve) removeLocked() {
 	for link := &v.conn.valves; *link != nil; link = &(*link).next {
 		if *link == v {
 			*link = v.next
@@ -113,7 +117,7 @@ func (v *valve) removeLocked() {
 }
 
 // deliverAndUnlock queues the held publications up to a count, as their policies say.
-func (v *valve) deliverAndUnlock(count uint64) {
+func (v *Valve) deliverAndUnlock(count uint64) {
 	c := v.conn
 	var st fanStats
 	n := 0

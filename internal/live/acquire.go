@@ -271,7 +271,6 @@ func (e *Engine) nameLocked(en *Entry) {
 func (e *Engine) newEntry(id ident, p *plan, bound *query.Bound) *Entry {
 	en := &Entry{e: e, holders: &p.table.holders, ident: id, plan: p, bound: bound, place: -1, ready: make(chan struct{}), read: readState{intake: holding}}
 	en.oweLocked() // nobody else has it yet
-	*claims.TokenReaderOf(en) = (*tokenReader)(en)
 	en.outlet = id.t.outlet
 	en.current.Store(new(p.open(en)))
 	return en

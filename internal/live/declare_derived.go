@@ -123,13 +123,12 @@ func (rd *reading) failsOnData() bool {
 	var state interface{ SQLState() string }
 	var cause interface{ Temporary() bool }
 	handwritten := len(rd.plan.catalog.analyses) > 0
-	isBadValue := sqlinfo.AttachedOf(rd.en.e.opts.Database).IsBadValue
 	switch {
 	case handwritten && errors.Is(rd.err, sqlinfo.ErrColumnsChanged):
 		return false
 	case rd.plan.delegation != nil:
 		return failsUnderRole(rd.err) || errors.Is(rd.err, ErrRefused)
-	case isBadValue != nil && isBadValue(rd.err):
+	case sqlinfo.IsBadValue(rd.en.e.opts.Database, rd.err):
 		return true
 	case rd.err == nil || !handwritten && !rd.plan.q.Computes() || errors.Is(rd.err, feed.ErrAltered):
 		return false

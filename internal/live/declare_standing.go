@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/query"
@@ -74,30 +73,26 @@ func (d *declarations) shownTo(p *plan, actor json.RawMessage) json.RawMessage {
 
 func (s *secured) tokenUse() rlsplan.TokenUse { return s.view.Set.TokenUse(s.entities) }
 
-// tokenPoint lets a subscription ask its entry whether a new token needs another one.
-type tokenPoint = attach.Point[claims.TokenReader]
-
-// tokenReader implements [claims.TokenReader].
-type tokenReader Entry
-
-func (r *tokenReader) secured() *secured {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.plan.catalog == nil {
+func (en *Entry) secured() *secured {
+	en.mu.Lock()
+	defer en.mu.Unlock()
+	if en.plan.catalog == nil {
 		return nil
 	}
-	return r.plan.catalog.secured
+	return en.plan.catalog.secured
 }
 
-func (r *tokenReader) TokenClaims() []string {
-	if s := r.secured(); s != nil {
+// TokenClaims returns the claims of [claims.OfToken] that the result's policies can read.
+func (en *Entry) TokenClaims() []string {
+	if s := en.secured(); s != nil {
 		return s.tokenUse().Claims
 	}
 	return nil
 }
 
-func (r *tokenReader) SameStanding(a, b json.RawMessage) bool {
-	s := r.secured()
+// SameStanding reports whether two actors get the same role and the same kind of plan.
+func (en *Entry) SameStanding(a, b json.RawMessage) bool {
+	s := en.secured()
 	if s == nil {
 		return true
 	}

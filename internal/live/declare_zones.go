@@ -12,7 +12,7 @@ import (
 // requireZones returns an error that wraps [ErrRefused] if an entity or a query shows a table whose
 // times could be in either of two zones. Any other error is that of the database.
 func (d *declarations) requireZones(ctx context.Context) error {
-	if !sqlinfo.AttachedOf(d.db).HasUnknownZone {
+	if !sqlinfo.HasUnknownZone(d.db) {
 		return nil
 	}
 	db, err := d.policies.Tables(ctx)

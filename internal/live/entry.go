@@ -36,9 +36,6 @@ type Entry struct {
 	route    *query.Bound          // a narrower condition under which the entry is filed, or nil
 	postings route.Postings[Entry] // its places in the table's index
 
-	//lint:ignore U1000 claims.TokenReaderOf reaches it.
-	tokenPoint
-
 	// These are times on the engine's clock, or zero.
 	undecidedSince atomic.Int64 // see [reading.lastSeen]
 	sweptAt        int64        // see [sweep]; guarded by mu

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
@@ -141,7 +140,7 @@ func (e *Engine) readRow(ctx context.Context, t *row.Table, key json.RawMessage,
 	var where []string
 	for i, c := range t.Key {
 		name := fmt.Sprint("k", i)
-		if exactkey.Of(t).Has(c) {
+		if t.ExactKey.Has(c) {
 			name = fmt.Sprint(query.KeyParam, i)
 		}
 		in[name] = parts[i]

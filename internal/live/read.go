@@ -219,9 +219,9 @@ func (r *reads) finish(rd *reading, err error) {
 		return
 	}
 	en.mu.Unlock()
-	switch isBadParameter := sqlinfo.AttachedOf(e.opts.Database).IsBadParameter; {
+	switch {
 	case errors.Is(err, ErrRows):
-	case isBadParameter != nil && isBadParameter(err):
+	case sqlinfo.IsBadParameter(e.opts.Database, err):
 		e.log.Info("the database has rejected a parameter of a live query", "query", en.ident.t.def.Name, "reason", err)
 		err = fmt.Errorf("%w: a value is not valid for its type in the database", query.ErrInput)
 		e.checkTable(rd.plan.table)

@@ -32,7 +32,7 @@ type postponement struct {
 
 // serve reads a group, and returns when that has ended or stalled.
 func (r *reads) serve(ctx context.Context, group *readGroup, stalled *sync.WaitGroup) {
-	if activity.TrackerFrom(ctx) == nil || sqlinfo.AttachedOf(r.e.opts.Database).Gate == nil {
+	if activity.TrackerFrom(ctx) == nil || sqlinfo.GateOf(r.e.opts.Database) == nil {
 		r.readTracked(ctx, group)
 		return
 	}

@@ -54,7 +54,9 @@ func (res *result) noteDenial(en *Entry) {
 	}
 }
 
-func (r *tokenReader) DeniedAt() uint64 { return r.deniedAt.Load() }
+// DeniedAt returns the result's version if its policies have refused the token with an error, or
+// zero.
+func (en *Entry) DeniedAt() uint64 { return en.deniedAt.Load() }
 
 // maxReplayAge bounds how long a patch is replayed if its rows can be pushed out of the result.
 // Nothing tells the entry when a rule hides such a row afterwards.

@@ -223,7 +223,7 @@ type rowCheck Entry
 
 func (c *rowCheck) Release() { (*Entry)(c).Release() }
 
-func (c *rowCheck) TokenClaims() []string { return (*tokenReader)(c).TokenClaims() }
+func (c *rowCheck) TokenClaims() []string { return (*Entry)(c).TokenClaims() }
 
 func (c *rowCheck) Ended() bool { return c.dead.Load() }
 

@@ -52,7 +52,7 @@ func (l controlLog) watchOutages(ctx context.Context, lasted func()) {
 func (n *Node) reconnectUnexpiring() {
 	n.log.Warn("cluster engine unreachable for an hour; reconnecting clients whose credentials do not expire")
 	n.opts.Invalidate("")
-	clients.SessionsOf(n.sessions).Reconnect(n.opts.DrainWindow, clients.IsUnexpiring)
+	n.sessions.SpreadChosen(n.opts.DrainWindow, clients.IsUnexpiring)
 	n.documents.ReconnectUnexpiring()
 	n.requests.ReconnectUnexpiring()
 }

@@ -36,7 +36,10 @@ import (
 // expose notes what a query shows and to whom, for the responses of mutations.
 func (n *Node) expose(q Query) {
 	log := ratelog.New(n.writes.Logger)
-	exposed := &exposure.Query{Definition: q.Definition, Policy: q.Policy, Entity: n.queries.EntityOf}
+	exposed := &exposure.Query{
+		Definition: q.Definition, Policy: q.Policy, GuardInputs: q.GuardInputs,
+		Entity: n.queries.EntityOf,
+	}
 	exposed.Definition.Entity = q.Entity
 	exposed.Report = func(err error) {
 		if errors.Is(err, context.Canceled) { // The mutation was interrupted, and has no response.
@@ -136,9 +139,9 @@ func isBuiltInGuard(guard Guard) bool {
 
 // noteGuard marks a query whose guard is certain to admit anonymous users, or to read no input.
 func noteGuard(q *Query) {
-	*exposure.GuardIsPublicOf(&q.Definition) = isOneOf(q.Guard, Public, access.Public)
+	q.GuardIsPublic = isOneOf(q.Guard, Public, access.Public)
 	if isBuiltInGuard(q.Guard) {
-		*exposure.GuardInputsOf(&q.Definition) = []string{}
+		q.GuardInputs = []string{}
 	}
 }
 

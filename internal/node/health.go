@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/node/browser"
-	"github.com/tidewire/tidewire/internal/node/health"
 	"github.com/tidewire/tidewire/internal/node/protocol/sse"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/wire"
@@ -24,7 +23,7 @@ const (
 
 // initHealth makes the cluster's monitor judge the whole node, and not only its cluster store.
 func (n *Node) initHealth() {
-	monitor := health.Of(n.cluster)
+	monitor := n.cluster.Health
 	monitor.Check = func(ctx context.Context) error {
 		// A node whose heartbeats and feed are current needs no further probes.
 		if n.cluster.Ready() && (n.queries == nil || !n.queries.Stats().Outage) {
@@ -43,7 +42,7 @@ func (n *Node) refusedWhileDown(routes []rest.Route) []rest.Route {
 	if n.cluster == nil {
 		return routes
 	}
-	monitor := health.Of(n.cluster)
+	monitor := n.cluster.Health
 	refuse := sse.KeepReconnecting(n.acceptor, n.serveRefusal)
 	for i, route := range routes {
 		// A page sees no refusal without its preflight. The requests of an open connection over
@@ -78,7 +77,7 @@ func (n *Node) serveRefusal(w http.ResponseWriter, r *http.Request) {
 func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
 	var err error
 	if n.cluster != nil {
-		err = health.Of(n.cluster).Down()
+		err = n.cluster.Health.Down()
 	}
 	if n.draining.Load() || !n.running.Load() {
 		err = &wire.Error{Code: wire.CodeDraining, Message: "the node does not accept clients", Retry: wire.RetryLater}

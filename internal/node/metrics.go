@@ -87,7 +87,7 @@ func (n *Node) Stats() Stats {
 		Dropped: h.Dropped, Conflated: h.Conflated,
 		CatchUps: h.CatchUps, Replayed: h.Replayed, Unrecovered: c.Unrecovered, SlowAcks: h.SlowAcks, HistoryFailures: c.HistoryFailures,
 		SlowCloses: h.SlowCloses, DeadPeers: h.PongTimeouts + h.WriteTimeouts, Panics: h.Panics,
-		GuardFailures:   n.gate.Failures() + n.rowGuards().Failures(),
+		GuardFailures:   n.gate.Failures() + n.rowGuards.Failures(),
 		RefreshFailures: n.sessions.RefreshFailures() + n.requests.RefreshFailures() + n.documents.RefreshFailures(),
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 
 	"github.com/tidewire/tidewire/internal/node/actorjson"
-	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -30,6 +29,6 @@ func (n *Node) Mutate(ctx context.Context, actor Actor, name string, input any, 
 	if err != nil {
 		return mutation.Answer{}, wire.Errorf(wire.CodeInputInvalid, "the input of %s: %v", name, err)
 	}
-	run := clients.WritesOf(n.writes).RunAs
-	return run(ctx, actorjson.New(actor.ID, actor.Claims), name, cmp.Or(o.Key, rand.Text()), raw)
+	user := actorjson.New(actor.ID, actor.Claims)
+	return n.writes.RunAs(ctx, user, name, cmp.Or(o.Key, rand.Text()), raw)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/tidewire/tidewire/internal/base/activity"
 	"github.com/tidewire/tidewire/internal/base/budget"
 	"github.com/tidewire/tidewire/internal/base/ratelog"
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/hub/barrier"
 	"github.com/tidewire/tidewire/internal/live"
@@ -22,7 +21,6 @@ import (
 	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/internal/node/channels"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/internal/node/clients/sessions"
 	"github.com/tidewire/tidewire/internal/node/cluster"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
@@ -44,6 +42,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/internal/node/webhooks/committed"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/write/exposure"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -74,8 +73,6 @@ const (
 // Node is a Tidewire server. It is an [http.Handler] for all its paths. Its methods may be called
 // from any goroutine.
 type Node struct {
-	//lint:ignore U1000 rowguard.LinkOf reaches it.
-	rowGuardPoint
 	opts     Options
 	log      *slog.Logger
 	failures *slog.Logger // for what fails once for each client or request
@@ -100,6 +97,7 @@ type Node struct {
 	committed *committed.Service
 	documents *documents.Service
 	requests  *requests.Requests // those of objects and durable streams
+	rowGuards *rowguard.Guards   // nil without a database
 
 	protocols accept.Protocols
 	fallback  *fallback.Server
@@ -136,9 +134,11 @@ func New(opts Options) (*Node, error) {
 		Requests: n.accepts.Twin(),
 		Timeout:  opts.CommandTimeout, Logger: n.failures,
 	}
-	n.gate = &access.Gate{Timeout: opts.CommandTimeout, Logger: n.failures, Waits: budget.NewWaits(waiting)}
 	n.activity = activity.New(n.log, admin.OutcomeOf)
-	*activity.TrackerOf(n.gate) = n.activity
+	n.gate = &access.Gate{
+		Timeout: opts.CommandTimeout, Logger: n.failures, Waits: budget.NewWaits(waiting),
+		Activity: n.activity,
+	}
 	n.problems = &rest.Problems{Refused: n.stats.refuse, Logger: n.failures}
 
 	n.initProtocols()
@@ -151,11 +151,12 @@ func New(opts Options) (*Node, error) {
 	}
 	n.hub = n.newHub(table)
 	n.initDurableStreams()
-	n.initSources(table)
+	sources := n.initSources(table)
+	n.initWrites()
+	n.initSessions(table, sources)
 	if err := n.initObjects(); err != nil {
 		return nil, err
 	}
-	n.initWrites()
 	n.initMetrics()
 	register(n.registry, n.durable.Stats, durableStreamMetrics)
 	n.initDocuments()
@@ -201,8 +202,8 @@ func (n *Node) newHub(table dialect.Table) *hub.Hub {
 	})
 }
 
-// initSources makes what can be subscribed, and the sessions that subscribe.
-func (n *Node) initSources(table dialect.Table) {
+// initSources makes what can be subscribed, and returns it.
+func (n *Node) initSources(table dialect.Table) []source.Source {
 	o, l := &n.opts, &n.opts.Limits
 	ofChannels := channels.Config{
 		Hub: n.hub, Streams: o.Streams, Gate: n.gate, Dialects: table, Logger: n.log, Webhooks: n.webhooks,
@@ -232,6 +233,11 @@ func (n *Node) initSources(table dialect.Table) {
 		})
 		sources = append(sources, n.queries)
 	}
+	return sources
+}
+
+func (n *Node) initSessions(table dialect.Table, sources []source.Source) {
+	o, l := &n.opts, &n.opts.Limits
 	n.sessions = session.New(session.Config{
 		Hub: n.hub, Dialects: table, Sources: sources, Reauthenticate: o.Reauthenticate, Waits: n.gate.Waits,
 		Tenants: &access.Tenants{Of: o.Tenant, Limit: l.SubscriptionsPerTenant},
@@ -246,6 +252,7 @@ func (n *Node) initSources(table dialect.Table) {
 		Fingerprint: n.fingerprint,
 		Cookies:     o.Cookies,
 		Webhooks:    n.webhooks,
+		Writes:      n.writes,
 		Standby:     o.Database != nil,
 		Streams:     true,
 	})
@@ -257,15 +264,12 @@ func (n *Node) initWrites() {
 		Door: n.door, Gate: n.gate, Problems: n.problems, Logger: n.log,
 		Writes:  budget.NewClients(o.Limits.FramesPerSecond, o.Limits.FrameBurst),
 		Timeout: o.CommandTimeout, WriteTimeout: o.WriteTimeout, Keep: o.KeepAnswers, Draining: n.draining.Load,
-		MutationBytes: o.Limits.MutationBytes,
+		MutationBytes: o.Limits.MutationBytes, Committed: n.committed,
 	}
 	if n.queries != nil {
 		c.Database, c.Entity, c.Catalog = o.Database, n.queries.EntityOf, n.queries.Catalog
 	}
-	*committed.ServiceOf(&c) = n.committed
 	n.writes = mutations.New(c)
-	clients.SessionsOf(n.sessions).Writes = *clients.WritesOf(n.writes)
-	rowguard.LinkOf(n).Exposure = &n.writes.Exposure
 }
 
 func (n *Node) initObjects() error {
@@ -288,7 +292,7 @@ func (n *Node) initObjects() error {
 		WriteTimeout: n.opts.WriteTimeout, HeartbeatInterval: n.opts.HeartbeatInterval, Nodes: nodes,
 		Barrier: n.barrier,
 	})
-	n.requests = requests.LinksOf(n.objects).Requests
+	n.requests = n.objects.Requests
 	n.durable.Requests = n.requests
 	return nil
 }
@@ -296,7 +300,10 @@ func (n *Node) initObjects() error {
 // initClients lists what holds connected clients, and makes what lets them in and shows them.
 func (n *Node) initClients() {
 	o := &n.opts
-	ofSessions := &sessions.Holder{Server: n.sessions, Arrivals: clients.NewArrivals(&n.arriving), ProtocolOf: n.protocols.NameOf}
+	ofSessions := &session.Holder{
+		Server: n.sessions, Arrivals: clients.NewArrivals(&n.arriving),
+		ProtocolOf: n.protocols.NameOf,
+	}
 	n.registry.MustRegister(transportCounts{n.protocols.Names(), ofSessions.CountByProtocol})
 	n.holders = clients.Holders{ofSessions, n.documents, n.requests}
 	n.admin = admin.New(admin.Config{
@@ -336,7 +343,7 @@ func (n *Node) Run(ctx context.Context) error {
 	work.Go(func() { n.channels.Run(workCtx) })
 	work.Go(func() { n.durable.Run(workCtx) })
 	work.Go(func() { n.admin.Run(workCtx) })
-	work.Go(func() { n.activity.Watch(workCtx, sqlinfo.AttachedOf(n.opts.Database).LockWaits) })
+	work.Go(func() { n.watchActivity(workCtx) })
 	work.Go(func() { n.webhooks.Run(workCtx) })
 	work.Go(func() { n.committed.Run(workCtx) })
 	work.Go(func() { n.logDropped(workCtx) })
@@ -355,7 +362,7 @@ func (n *Node) Run(ctx context.Context) error {
 	run(n.writes.Run)
 	if n.queries != nil {
 		run(n.queries.Run)
-		run(n.rowGuards().Run)
+		run(n.rowGuards.Run)
 		run(n.documents.Run)
 	}
 
@@ -462,6 +469,17 @@ func (n *Node) Query(q Query) error {
 	n.expose(q)
 	return nil
 }
+
+// Catalog returns the entities with their row-level security. It is empty without a database.
+func (n *Node) Catalog(ctx context.Context) query.Catalog {
+	if n.queries == nil {
+		return query.Catalog{}
+	}
+	return n.queries.Catalog(ctx)
+}
+
+// Exposure returns the columns that the node's queries show.
+func (n *Node) Exposure() *exposure.Columns { return &n.writes.Exposure }
 
 // Mutation declares a write that clients may ask for. To update or delete rows of an entity, it
 // needs a write rule there, unless every branch of the entity's Visible tests the user.

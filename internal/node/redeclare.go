@@ -19,7 +19,7 @@ func (n *Node) Redeclare(ctx context.Context, from *Node, unchanged func(query s
 	if from == n || from.running.Load() || (n.queries == nil) != (from.queries == nil) {
 		return wire.Errorf(wire.CodeConfigInvalid, "declarations come from a node that has the same database and does not run")
 	}
-	if invalid := from.rowGuards().Verify(ctx); len(invalid) > 0 {
+	if invalid := from.rowGuards.Verify(ctx); len(invalid) > 0 {
 		return errors.Join(invalid...)
 	}
 	if err := from.documents.Verify(ctx); err != nil {
@@ -37,7 +37,7 @@ func (n *Node) Redeclare(ctx context.Context, from *Node, unchanged func(query s
 			n.queries.Redeclare(from.queries, unchanged)
 		}
 		n.documents.Redeclare(from.documents)
-		n.rowGuards().Redeclare(from.rowGuards())
+		n.rowGuards.Redeclare(from.rowGuards)
 		n.holders.RecheckAll(ctx)
 	})
 	if err != nil {

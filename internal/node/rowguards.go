@@ -13,7 +13,6 @@ import (
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/node/keyreuse"
-	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/wire"
@@ -23,10 +22,8 @@ import (
 // [ChannelOptions].Row.
 type RowGuard = access.RowGuard
 
-// rowGuardPoint holds the row guards of the node, which are nil without a database.
-type rowGuardPoint = rowguard.Point
-
-func (n *Node) rowGuards() *rowguard.Guards { return rowguard.LinkOf(n).Guards }
+// RowGuards returns nil if the node has no database.
+func (n *Node) RowGuards() *rowguard.Guards { return n.rowGuards }
 
 func (n *Node) initRowGuards() {
 	if n.queries == nil {
@@ -38,8 +35,7 @@ func (n *Node) initRowGuards() {
 		Unsupported: n.uncheckedReuse,
 	})
 	guards.Follower = n.newLedger(guards)
-	rowguard.LinkOf(n).Guards = guards
-	rowguard.LinkOf(n).Catalog = n.queries.Catalog
+	n.rowGuards = guards
 	for _, link := range n.rowGuardUsers() {
 		link.Guards = guards
 	}
@@ -94,7 +90,7 @@ func (n *Node) newLedger(guards *rowguard.Guards) *keyreuse.Ledger {
 // rowGuardUsers returns the parts of the node whose patterns may have row guards, by their kind.
 func (n *Node) rowGuardUsers() map[string]*keyreuse.Link {
 	return map[string]*keyreuse.Link{
-		"channel": &n.channels.Rows, "object": &requests.LinksOf(n.objects).Rows,
+		"channel": &n.channels.Rows, "object": &n.objects.Rows,
 		"stream": &n.durable.Rows, "document": &n.documents.Rows,
 	}
 }
@@ -156,7 +152,7 @@ func (n *Node) explainRowGuard(r *http.Request) (any, error) {
 	if kind == "document" {
 		return n.documents.Explain(r.Context(), request)
 	}
-	return n.rowGuards().Explain(r.Context(), request)
+	return n.rowGuards.Explain(r.Context(), request)
 }
 
 var rowGuardMetrics = []metric[rowguard.Stats]{

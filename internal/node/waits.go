@@ -1,8 +1,12 @@
 package node
 
 import (
+	"context"
+
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tidewire/tidewire/internal/base/activity"
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 )
@@ -12,7 +16,7 @@ func (n *Node) initWaitMetrics() {
 	register(n.registry, n.activity.Total, []metric[uint64]{
 		{"tidewire_slow_operations_total", "Operations that took over a second.", func(v uint64) float64 { return float64(v) }},
 	})
-	gate := sqlinfo.AttachedOf(n.opts.Database).Gate
+	gate := sqlinfo.GateOf(n.opts.Database)
 	if gate == nil {
 		return
 	}
@@ -20,6 +24,15 @@ func (n *Node) initWaitMetrics() {
 		labeled := prometheus.WrapRegistererWith(prometheus.Labels{"use": lanes.Use(use).String()}, n.registry)
 		register(labeled, func() lanes.Stats { return gate.Stats()[use] }, poolMetrics)
 	}
+}
+
+// watchActivity looks for stuck operations, and for what blocks them, until ctx ends.
+func (n *Node) watchActivity(ctx context.Context) {
+	var ask activity.LockWaits
+	if db, ok := feed.As[sqlinfo.LockReporter](n.opts.Database); ok {
+		ask = db.LockWaits
+	}
+	n.activity.Watch(ctx, ask)
 }
 
 var poolMetrics = []metric[lanes.Stats]{

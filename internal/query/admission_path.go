@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
@@ -32,7 +31,7 @@ func (w *writer) andSameSpelling(n *node) {
 	if !testsKey(n) || n.col < 0 {
 		return
 	}
-	if s := w.q.terms[n.col].source; s == nil || !exactkey.Of(s.table).Has(n.col-s.base) {
+	if s := w.q.terms[n.col].source; s == nil || !s.table.ExactKey.Has(n.col-s.base) {
 		return
 	}
 	w.text(" AND ")
@@ -127,6 +126,6 @@ func (w *writer) ownKey() {
 	for i, column := range w.q.Table.Key {
 		w.text(strings.Repeat(", ", bit(i > 0)))
 		w.column(column)
-		w.text(exactkey.Of(w.q.Table).Collate(column))
+		w.text(w.q.Table.ExactKey.Collate(column))
 	}
 }

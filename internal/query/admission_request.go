@@ -7,7 +7,7 @@ import (
 )
 
 // KeyParam, followed by a position in the primary key, names a parameter of an admission or a
-// write. It finds one row also where several share a key: see package exactkey.
+// write. It finds one row also where several share a key: see [row.ExactKey].
 const KeyParam = "_tidewire_key"
 
 // KeysParam, followed by such a position, names a list of an admission that takes several keys.

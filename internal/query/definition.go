@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
@@ -107,8 +106,6 @@ type Definition struct {
 	// sets it from the guard of the query.
 	NeedsRules bool
 
-	// GuardInputs are the inputs that the query's guard reads. Nil means that they are unknown.
-	GuardInputs []string
 	// GuardIsPublic means that the guard admits everyone.
 	GuardIsPublic bool
 	// Generated means that Tidewire has put the definition together from declared conditions. The
@@ -492,7 +489,7 @@ func totalOrder(t *row.Table, keys []row.OrderKey) []row.OrderKey {
 			keys = append(keys, tieBreaker(t, i, descends))
 		}
 	}
-	for _, i := range *exactkey.Of(t) {
+	for _, i := range t.ExactKey {
 		if !slices.ContainsFunc(keys, func(k row.OrderKey) bool { return k.Column == i && k.Bytes }) {
 			keys = append(keys, row.OrderKey{Column: i, Bytes: true, NullsFirst: true})
 		}

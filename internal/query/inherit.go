@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
@@ -23,7 +22,7 @@ func (c *compiler) inherits(n *Nested, visible string, child *row.Table) bool {
 	if len(clauses) != 1 || len(n.parent.Table.Key) != 1 {
 		return false
 	}
-	if exactkey.Of(child).Any() && child.Identity() == n.parent.Table.Identity() {
+	if child.ExactKey.Any() && child.Identity() == n.parent.Table.Identity() {
 		return false // The rule may be stricter than the join: see [compiler.linkByExactKey].
 	}
 	t, _ := clauses[0].(syntax.Test)

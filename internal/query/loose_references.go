@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/query/syntax"
@@ -47,7 +46,7 @@ func (c tableColumn) mayHoldText() bool {
 
 // keepsSpellingsApart reports whether, as a key, the column has a row for each spelling of a text.
 func (c tableColumn) keepsSpellingsApart() bool {
-	return c.mayHoldText() && (!c.ignoresSpelling() || exactkey.Of(c.table).Has(c.index))
+	return c.mayHoldText() && (!c.ignoresSpelling() || c.table.ExactKey.Has(c.index))
 }
 
 // joinsLoosely reports whether one of two columns is a loose reference to the other.

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -184,7 +183,7 @@ func (c *compiler) searchFTS5(table string, columns []int, text arg, pos int) (m
 	fts := sqltext.Quote(table)
 	ftsKey := c.ftsKey(src.table, fts, names, pos)
 	key := c.use(syntax.Operand{Term: src.base + src.table.Key[0]})
-	collate := exactkey.Of(src.table).Collate(src.table.Key[0])
+	collate := src.table.ExactKey.Collate(src.table.Key[0])
 	filter := c.fragment(syntax.Operand{Kind: syntax.IsString, Text: "{" + strings.Join(names, " ") + "} : (", Pos: pos}, c.kind(row.Text))
 	found := []any{" FROM " + fts + " WHERE " + fts + " MATCH ", filter, " || ", text, " || ')'"}
 	matches = slices.Concat([]any{"(", key, collate + " IN (SELECT " + ftsKey}, found, []any{"))"})

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
@@ -190,7 +189,7 @@ func (c *compiler) quantified(t syntax.Test, not bool) *node {
 // spelling in a list that denies access.
 func (c *compiler) linkByExactKey(sub *subquery) {
 	link, table := sub.link, sub.sources[0].table
-	if !exactkey.Of(table).Any() || link.col < 0 {
+	if !table.ExactKey.Any() || link.col < 0 {
 		return
 	}
 	left := c.q.terms[link.col].source

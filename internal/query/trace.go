@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 )
 
@@ -130,7 +129,7 @@ func (t *tracer) find(of *source, free []*source, condition *node) (r row.Row) {
 		for _, k := range s.table.Key {
 			w.text(" AND ")
 			w.column(s.base + k)
-			w.text(exactkey.Of(s.table).Collate(k), " = ")
+			w.text(s.table.ExactKey.Collate(k), " = ")
 			w.value(t.terms[s.base+k], s.table.Columns[k].Type, false)
 		}
 	}

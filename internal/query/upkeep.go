@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -122,7 +121,7 @@ func (c *compiler) followJunction(n *Nested, through string) *JunctionPlan {
 	}
 	decidable := c.linksByValue(n.junctionParent, tableColumn{parent, toParent.Parent}) &&
 		c.linksByValue(n.junctionRelated, tableColumn{related, n.junctionLink.Child})
-	if !decidable || exactkey.Of(related).Any() {
+	if !decidable || related.ExactKey.Any() {
 		return nil
 	}
 	def := Definition{Name: c.q.Definition.Name, Columns: []string{table.Columns[toRelated].Name}}

@@ -13,14 +13,12 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node"
-	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/server/app"
 	"github.com/tidewire/tidewire/internal/server/celrules"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/internal/write/exposure"
-	"github.com/tidewire/tidewire/internal/write/inputs"
 	"github.com/tidewire/tidewire/internal/write/inputs/usage"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -197,7 +195,7 @@ func declareAll(
 		err := d.declareMutation(ctx, env, tw, db, catalog, &declared, caller)
 		// Only a server needs the privileges. Other commands may run under a role that only reads.
 		if err == nil && keep == nil && declared.Write != nil {
-			err = MarkOutage(db, exposure.ResponderOf(declared.Write).CheckLocks(ctx))
+			err = MarkOutage(db, declared.Write.CheckLocks(ctx))
 		}
 		if err != nil {
 			refuse(err, "mutations", i, m.Name)
@@ -209,7 +207,7 @@ func declareAll(
 		declared.Write = declared.Trial()
 		d.Mutations = append(d.Mutations, declared)
 	}
-	d.Exposure = rowguard.LinkOf(tw).Exposure
+	d.Exposure = tw.Exposure()
 	refused = append(refused, verifyDocuments(ctx, db, cfg, d.entities)...)
 	return d, append(refused, verifyRowGuards(ctx, tw, cfg, d.entities)...)
 }
@@ -254,7 +252,7 @@ func (d Declared) declareMutation(ctx context.Context, env guards, tw *node.Node
 	m.Write = m.blank()
 	err = m.Write.Prepare(ctx)
 	if err == nil {
-		err = exposure.ResponderOf(m.Write).Check(ctx, rowguard.LinkOf(tw).Exposure)
+		err = m.Write.CheckResponses(ctx, tw.Exposure())
 	}
 	if err != nil {
 		return MarkOutage(db, err)
@@ -272,7 +270,7 @@ func requirementOf(ctx context.Context, db feed.Database, catalog query.Catalog,
 	if err != nil {
 		return nil, err
 	}
-	*inputs.RulesOf(require) = m.InputRules()
+	require.UseInput(m.InputRules())
 	return require, MarkOutage(db, require.Prepare(ctx))
 }
 
@@ -356,9 +354,10 @@ func declareQuery(ctx context.Context, env guards, tw *node.Node, db feed.Databa
 		guard, err = celrules.NewQueryGuard(env.env, q.Name, q.Guard, compiled.InputParams())
 	}
 	if err == nil && db != nil {
-		def := q.Definition()
-		*exposure.GuardInputsOf(&def) = guardInputs(q.Guard)
-		err = tw.Query(node.Query{Definition: def, Entity: q.Entity, Guard: guard, Policy: policy, PolicyClaims: policyClaims})
+		err = tw.Query(node.Query{
+			Definition: q.Definition(), Entity: q.Entity, Policy: policy, PolicyClaims: policyClaims,
+			Guard: guard, GuardInputs: guardInputs(q.Guard),
+		})
 	}
 	if err == nil && whole != nil && whole.Definition.Visible != "" { // the entity's condition is part of the query's
 		d.EntityVisible = whole.Definition.Visible
@@ -385,7 +384,7 @@ func ambiguousInclude(q *query.Query) error {
 	return nil
 }
 
-// guardInputs returns the value for [exposure.GuardInputsOf].
+// guardInputs returns the value for [exposure.Query.GuardInputs].
 func guardInputs(guard string) []string {
 	if strings.TrimSpace(guard) == config.ByApp {
 		return nil

@@ -14,7 +14,7 @@ import (
 // rowGuardOf returns the guard and the row guard of a pattern. A node without a database only
 // checks the configuration. It cannot declare a row guard, so it gets a pattern that is closed.
 func rowGuardOf(tw *node.Node, guard node.Guard, row config.RowGuard) (node.Guard, *node.RowGuard) {
-	if row.Options() != nil && rowguard.LinkOf(tw).Guards == nil {
+	if row.Options() != nil && tw.RowGuards() == nil {
 		return nil, nil
 	}
 	return guard, row.Options()
@@ -23,7 +23,7 @@ func rowGuardOf(tw *node.Node, guard node.Guard, row config.RowGuard) (node.Guar
 // verifyRowGuards returns an error for each row guard that does not fit its pattern or its entity.
 // It passes over those whose entity is not among the declared ones, which has its own error.
 func verifyRowGuards(ctx context.Context, tw *node.Node, cfg config.Config, declared map[string]node.Entity) (refused []error) {
-	guards := rowguard.LinkOf(tw).Guards
+	guards := tw.RowGuards()
 	for _, g := range cfg.RowGuards() {
 		if _, known := declared[g.Row.Entity]; !known {
 			continue
@@ -47,5 +47,5 @@ func WhyRowGuardIsClosed(ctx context.Context, tw *node.Node, pattern string, row
 	if err != nil { // it was refused with the declarations
 		return nil
 	}
-	return rowguard.LinkOf(tw).Guards.WhyClosed(ctx, rule)
+	return tw.RowGuards().WhyClosed(ctx, rule)
 }

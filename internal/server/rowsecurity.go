@@ -12,12 +12,9 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node"
-	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/internal/write"
-	"github.com/tidewire/tidewire/internal/write/exposure"
-	"github.com/tidewire/tidewire/internal/write/inputs"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -85,7 +82,7 @@ func (d Declared) BlockedWrites(ctx context.Context, tw *node.Node, db feed.Data
 		if err != nil {
 			return nil, err
 		}
-		w.UseCatalog(rowguard.LinkOf(tw).Catalog)
+		w.UseCatalog(tw.Catalog)
 		err = w.Prepare(ctx)
 		if unavailable, ok := errors.AsType[*wire.Error](err); ok && unavailable.Err != nil {
 			blocked[m.Name] = unavailable.Err
@@ -93,7 +90,7 @@ func (d Declared) BlockedWrites(ctx context.Context, tw *node.Node, db feed.Data
 			return nil, err
 		} else if missing := missingGrant(ctx, lackingRole(), w, m.PlainWrites()); missing != nil {
 			blocked[m.Name] = missing
-		} else if columns := exposure.ResponderOf(w).HiddenByPolicy(ctx); columns != nil {
+		} else if columns := w.HiddenByPolicy(ctx); columns != nil {
 			blocked[m.Name] = HiddenByPolicy(strings.Join(columns, ", "))
 		}
 	}
@@ -113,9 +110,9 @@ func whyUndecidable(ctx context.Context, tw *node.Node, db feed.Database, m conf
 	if m.Require == "" {
 		return nil
 	}
-	require, err := write.NewRequirement(m.Name, m.Require, db, rowguard.LinkOf(tw).Catalog)
+	require, err := write.NewRequirement(m.Name, m.Require, db, tw.Catalog)
 	if err == nil {
-		*inputs.RulesOf(require) = m.InputRules()
+		require.UseInput(m.InputRules())
 		err = require.Verify(ctx)
 	}
 	if unavailable, ok := errors.AsType[*wire.Error](err); ok && unavailable.Err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/storage/postgres"
@@ -66,8 +65,7 @@ func tryTogether(ctx context.Context, db feed.Database, catalog query.Catalog, c
 	if !ok {
 		return ctx
 	}
-	check := sqlinfo.AttachedOf(pg).CheckSelects
-	found, _ := check(ctx, declaredStatements(catalog, cfg))
+	found, _ := pg.ValidSelects(ctx, declaredStatements(catalog, cfg))
 	valid := map[string]bool{}
 	for _, sql := range found {
 		valid[sql] = true

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/write/exposure"
@@ -25,8 +24,6 @@ import (
 //  3. The answer is stored with the columns that are certain by then.
 //  4. A guard that needs an input from the row, and that may wait, is asked after the transaction.
 //     It adds columns to the first response, and is asked again for a repeated one.
-
-type responder = attach.Point[exposure.Responder]
 
 // audience is the actor of one call, with what is known of the columns that the actor can query.
 type audience struct {
@@ -64,11 +61,14 @@ func audienceOf(ctx context.Context) *audience {
 	return a
 }
 
-// respond implements [exposure.Responder.Respond].
-func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutation.Call, attempt exposure.Attempt) (mutation.Answer, error) {
+// Respond makes an attempt at the write, and limits its answer or conflict to what the actor can
+// query.
+func (w *Write) Respond(
+	ctx context.Context, shown *exposure.Columns, c *mutation.Call, attempt exposure.Attempt,
+) (mutation.Answer, error) {
 	a := &audience{w: w, shown: shown, call: c, scopes: map[scopeName]*scope{}, verdicts: map[guardQuestion]exposure.Verdict{}}
 	if w.def.RevealRows { // Every caller may have the answer, also when it is repeated.
-		exposure.NarrowedOf(c).Narrowed = true
+		c.Narrowing().Narrowed = true
 		return attempt(ctx)
 	}
 	if err := a.prepare(ctx); err != nil {
@@ -82,7 +82,7 @@ func (w *Write) respond(ctx context.Context, shown *exposure.Columns, c *mutatio
 	switch {
 	case err != nil:
 		return answer, err
-	case answer.Repeated && !exposure.NarrowedOf(c).Narrowed:
+	case answer.Repeated && !c.Narrowing().Narrowed:
 		return a.narrowStored(ctx, answer)
 	case answer.Repeated:
 		return a.widenStored(ctx, answer), nil
@@ -173,9 +173,9 @@ func (a *audience) narrow(ctx context.Context, tx Tx, result any, records []muta
 			return nil, nil, err
 		}
 	}
-	exposure.NarrowedOf(a.call).Narrowed = len(a.scopes) > 0
+	a.call.Narrowing().Narrowed = len(a.scopes) > 0
 	narrowed := a.narrowed(a.whole)
-	exposure.NarrowedOf(a.call).Unconfirmed = a.unconfirmed(narrowed)
+	a.call.Narrowing().Unconfirmed = a.unconfirmed(narrowed)
 	if result != nil {
 		result = narrowed.Result
 	}

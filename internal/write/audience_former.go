@@ -33,7 +33,7 @@ func (a *audience) examineBefore(ctx context.Context, subjects []*subject) error
 		return nil
 	case !slices.ContainsFunc(subjects, a.needsFormer):
 		return nil
-	case sqlinfo.AttachedOf(a.w.db).Pooled:
+	case sqlinfo.IsPooled(a.w.db):
 		return errFormerPending
 	}
 	limited, cancel := context.WithTimeout(ctx, timing.OldRows.Duration())

@@ -8,8 +8,11 @@ import (
 	"github.com/tidewire/tidewire/internal/write/exposure"
 )
 
-// needs implements [exposure.Responder.Needs]. Other checks report what fails to compile.
-func (w *Write) needs(ctx context.Context, shown *exposure.Columns, wants func(*exposure.View) bool) (all []exposure.Need) {
+// Needs says what it takes to find the write's rows in each view that the caller wants.
+// Other checks report what fails to compile.
+func (w *Write) Needs(
+	ctx context.Context, shown *exposure.Columns, wants func(*exposure.View) bool,
+) (all []exposure.Need) {
 	for _, name := range w.returnedScopes(ctx, shown) {
 		for _, v := range exposure.Views(shown, name.entity, name.table) {
 			if v.Query == nil || isPlain(v) || !wants(v) {
@@ -37,7 +40,7 @@ func (w *Write) returnedScopes(ctx context.Context, shown *exposure.Columns) (na
 			names = append(names, scopeName{entity: part.entity.Name})
 		}
 	}
-	columns, _ := w.returningColumns(ctx, shown) // See [Write.needs].
+	columns, _ := w.ReturningColumns(ctx, shown) // See [Write.Needs].
 	for _, c := range columns {
 		if c.Origin != "" && !c.Key {
 			names = append(names, scopeName{table: c.Table})

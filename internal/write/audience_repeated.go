@@ -81,7 +81,7 @@ func storedPartOf(answer mutation.Answer) narrowing.Unconfirmed {
 
 // widenStored is [audience.confirm] for a repeated answer.
 func (a *audience) widenStored(ctx context.Context, stored mutation.Answer) mutation.Answer {
-	unconfirmed := exposure.NarrowedOf(a.call).Unconfirmed
+	unconfirmed := a.call.Narrowing().Unconfirmed
 	if unconfirmed == nil {
 		return stored
 	}

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
@@ -101,7 +100,7 @@ func (b *builder) fromNumberedKeys(keys []row.Row) {
 	for i, c := range b.t.Key {
 		name := sqltext.Quote(b.t.Columns[c].Name)
 		b.text(", (SELECT ", name, " FROM ", b.table(), " LIMIT 0)")
-		tests = append(tests, "t."+name+exactkey.Of(b.t).Collate(c)+" = k.column"+strconv.Itoa(i+2))
+		tests = append(tests, "t."+name+b.t.ExactKey.Collate(c)+" = k.column"+strconv.Itoa(i+2))
 	}
 	for n, keyed := range keys {
 		b.text("), (", strconv.Itoa(n))

@@ -5,23 +5,25 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/write/exposure"
 	"github.com/tidewire/tidewire/internal/write/inputs"
 )
 
 // A mutation's declared input is validated before its write runs. This file has what the write
 // still needs to know of that declaration.
 
-type inputRules = attach.Point[inputs.Rules]
-
 // defaultedPrefix begins the marks in an [item] of the members that come from a default.
 const defaultedPrefix = "defaulted."
 
+// UseInput tells the write what its mutation declares of the input. Call it before Prepare.
+func (w *Write) UseInput(rules inputs.Rules) { w.input = rules }
+
+// UseInput sets the rules that apply to the input before the condition. Call it before Prepare.
+func (r *Requirement) UseInput(rules inputs.Rules) { r.input = rules }
+
 // declaredInput returns the rules of the mutation that the write belongs to.
-func (w *Write) declaredInput() inputs.Rules { return exposure.ResponderOf(w.whole).Input }
+func (w *Write) declaredInput() inputs.Rules { return w.whole.input }
 
 // ruleOf returns the rule for the value of a parameter, which may be part of an item, or nil.
 func (w *Write) ruleOf(param string) *inputs.Rule {
@@ -88,7 +90,7 @@ func (r *Requirement) typedParams() map[string]query.Param {
 	params := map[string]query.Param{}
 	tokens, _ := sqltext.Lex(r.condition, sqltext.DialectOf(r.decider.db.Engine())) // The compiler reports errors.
 	for _, t := range tokens {
-		rule := inputs.RulesOf(r).Find(t.Text)
+		rule := r.input.Find(t.Text)
 		if t.Kind == sqltext.Param && rule != nil && rule.Type != "" && rule.Type != "text" && rule.Type != "uuid" {
 			params[t.Text] = query.Param{Type: rule.Type, List: rule.List}
 		}

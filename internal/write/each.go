@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/tidewire/tidewire/internal/write/exposure"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -38,7 +37,10 @@ type traits struct {
 	unread       bool // the role could not have the new row returned
 }
 
-func (w *Write) budget() int { return cmp.Or(exposure.ResponderOf(w).Budget, defaultBudget) }
+func (w *Write) budget() int { return cmp.Or(w.listBytes, defaultBudget) }
+
+// UseBudget bounds the records of the write's lists, in bytes. Zero means the default.
+func (w *Write) UseBudget(bytes int) { w.listBytes = bytes }
 
 // writeEach does a step for each of some items.
 func (q *sequence) writeEach(ctx context.Context, s *step, items []item) ([]mutation.Record, error) {

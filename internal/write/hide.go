@@ -139,8 +139,9 @@ func (w *Write) contradicted(p *plan, condition *query.Query) string {
 	return strings.Join(names, ", ")
 }
 
-// hiddenByPolicy implements [exposure.Responder.HiddenByPolicy].
-func (w *Write) hiddenByPolicy(ctx context.Context) (all []string) {
+// HiddenByPolicy names the columns whose declared values make the new row of an update fail
+// PostgreSQL's policies for SELECT, as far as those are translated.
+func (w *Write) HiddenByPolicy(ctx context.Context) (all []string) {
 	for _, part := range append(w.parts(), w) {
 		p := part.plan.Load()
 		if p == nil || !part.entity.RowSecurity || part.def.Update == nil ||

@@ -23,11 +23,9 @@ import (
 // Requirement is a condition over the input and the actor of a mutation, in the language of an
 // entity's rules. An input that the client leaves out is NULL.
 type Requirement struct {
-	//lint:ignore U1000 inputs.RulesOf reaches it through a promoted method.
-	inputRules
-
 	name      string
 	condition string
+	input     inputs.Rules // see [Requirement.UseInput]
 	decider   decider
 	inputs    atomic.Pointer[[]query.InputParam] // nil until it is prepared
 }
@@ -42,7 +40,8 @@ func NewRequirement(name, condition string, db feed.Database, catalog func(conte
 	r.decider = decider{db: db, catalog: catalog, define: func(context.Context, *dbschema.Description) (question, error) {
 		// Any interval makes $now the clock.
 		def := query.Definition{Name: name, Where: condition, Every: time.Hour, Input: r.typedParams()}
-		return question{def: def, table: oneNumber(db.Engine()), capacities: inputs.RulesOf(r).Capacities()}, nil
+		table := oneNumber(db.Engine())
+		return question{def: def, table: table, capacities: r.input.Capacities()}, nil
 	}}
 	return r, nil
 }
@@ -153,7 +152,7 @@ func (r *Requirement) check(ctx context.Context, d *decision, within mutation.Tx
 	if d == nil {
 		return forbidden(unmet)
 	}
-	valid, err := inputs.RulesOf(r).Apply(r.name, input)
+	valid, err := r.input.Apply(r.name, input)
 	if err != nil {
 		return err
 	}

@@ -43,8 +43,8 @@ func (w *Write) shownColumns(p *plan) []int {
 	})
 }
 
-// checkResponses implements [exposure.Responder.Check].
-func (w *Write) checkResponses(ctx context.Context, shown *exposure.Columns) error {
+// CheckResponses fails if RETURNING or the count of a where would tell more than the queries do.
+func (w *Write) CheckResponses(ctx context.Context, shown *exposure.Columns) error {
 	if err := w.checkReturning(ctx); err != nil {
 		return err
 	}

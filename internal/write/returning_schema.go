@@ -263,8 +263,11 @@ func (w *Write) withKey(n int, result []sqltx.Column, table *row.Table) (*statem
 	return &keyed, err
 }
 
-// returningColumns implements [exposure.Responder.Returning].
-func (w *Write) returningColumns(ctx context.Context, shown *exposure.Columns) (all []sqltx.Column, err error) {
+// ReturningColumns returns the stored columns by which RETURNING rows are filtered. Each has the
+// name of its column in the result.
+func (w *Write) ReturningColumns(
+	ctx context.Context, shown *exposure.Columns,
+) (all []sqltx.Column, err error) {
 	schema, err := w.presentReturning(ctx, shown)
 	for _, s := range schema.statements {
 		for _, c := range s.columns {

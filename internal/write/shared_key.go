@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query"
@@ -16,15 +15,15 @@ import (
 )
 
 // In SQLite, a unique index may have another collation than its column, so that one key finds
-// several rows. For a primary key, a write therefore compares bytes: see package exactkey. For
+// several rows. For a primary key, a write therefore compares bytes: see [row.ExactKey]. For
 // another key, it refuses such rows.
 
 // exactColumns returns the columns of a key that are compared by their bytes.
-func exactColumns(t *row.Table, key []int) exactkey.Columns {
+func exactColumns(t *row.Table, key []int) row.ExactKey {
 	if !slices.Equal(key, t.Key) {
 		return nil
 	}
-	return *exactkey.Of(t)
+	return t.ExactKey
 }
 
 // keyParam names the parameter for one part of a key. The compiler compares a [query.KeyParam] with

@@ -120,10 +120,10 @@ func (w *Write) Locks() (tables []row.Name) {
 	return tables
 }
 
-// checkLocks implements [exposure.Responder.CheckLocks].
-func (w *Write) checkLocks(ctx context.Context) error {
+// CheckLocks fails if the database would not let a prepared strict write lock its rows.
+func (w *Write) CheckLocks(ctx context.Context) error {
 	for _, part := range w.parts() {
-		if err := part.checkLocks(ctx); err != nil {
+		if err := part.CheckLocks(ctx); err != nil {
 			return err
 		}
 	}

@@ -84,7 +84,6 @@ import (
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
-	"github.com/tidewire/tidewire/internal/write/exposure"
 	"github.com/tidewire/tidewire/internal/write/inputs"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
@@ -130,9 +129,9 @@ type Write struct {
 	whole   *Write // the mutation that the write is a part of, or the write itself
 
 	requirement *Requirement // nil if there is none
+	input       inputs.Rules // see [Write.UseInput]
+	listBytes   int          // see [Write.UseBudget]
 
-	//lint:ignore U1000 exposure.ResponderOf reaches it through a promoted method.
-	responder
 	returning atomic.Pointer[returningSchema]
 
 	catalog  func(context.Context) query.Catalog
@@ -186,11 +185,6 @@ func newWrite(name string, def Definition, entity live.Entity, db feed.Database)
 		def.Update = map[string]any{} // An increment is an update in all other respects.
 	}
 	w := &Write{name: name, def: def, entity: entity, db: db, table: row.ParseName(db.Engine(), entity.From)}
-	*exposure.ResponderOf(w) = exposure.Responder{
-		Respond: w.respond, Returning: w.returningColumns,
-		Needs: w.needs, Check: w.checkResponses, HiddenByPolicy: w.hiddenByPolicy,
-		CheckLocks: w.checkLocks,
-	}
 	w.whole = w
 	return w
 }

@@ -11,8 +11,8 @@ const (
 	errUnconvertible = 3988
 )
 
-// isBadValue implements [sqlinfo.Attached.IsBadValue].
-func isBadValue(err error) bool {
+// IsBadValue reports whether an error is that of a type which has rejected a value.
+func (*Database) IsBadValue(err error) bool {
 	switch number(err) {
 	case errMixOfTwo, errMixOfThree, errMixOfMany, errUnconvertible:
 		return true
@@ -20,5 +20,5 @@ func isBadValue(err error) bool {
 	return errors.Is(err, errValue)
 }
 
-// isBadParameter implements [sqlinfo.Attached.IsBadParameter].
-func isBadParameter(err error) bool { return number(err) == errUnconvertible }
+// IsBadParameter reports whether an error is that of a type which has rejected a parameter.
+func (*Database) IsBadParameter(err error) bool { return number(err) == errUnconvertible }

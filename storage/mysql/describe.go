@@ -206,8 +206,8 @@ const schemaVersionSQL = `SELECT count(*), sum(crc32(concat_ws(' ', table_name, 
 	SELECT count(*), sum(crc32(concat_ws(' ', table_name, index_name, seq_in_index, column_name)))
 		FROM information_schema.statistics WHERE table_schema = database()`
 
-// schemaVersion returns a text that changes with the columns, keys and indexes of the database.
-func (d *Database) schemaVersion(ctx context.Context) (string, error) {
+// CatalogVersion returns a text that changes with the columns, keys and indexes of the database.
+func (d *Database) CatalogVersion(ctx context.Context) (string, error) {
 	rows, err := texts(ctx, d.pool, schemaVersionSQL)
 	return strings.Join(slices.Concat(rows...), " "), err
 }

@@ -101,5 +101,5 @@ func (d *Database) surveyForeignKeys(ctx context.Context, found *survey.Database
 
 // SchemaVersion returns a text that changes with the application's schema.
 func (d *Database) SchemaVersion(ctx context.Context) (string, error) {
-	return d.schemaVersion(ctx)
+	return d.CatalogVersion(ctx)
 }

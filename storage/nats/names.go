@@ -8,9 +8,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// listNames is a logbatch.Lister. A name is one token of its subject, so the server cannot filter
-// by a prefix.
-func (s *Store) listNames(ctx context.Context, prefix string, visit func([]string) error) error {
+// ListNames passes the names of the logs with a prefix to visit, some at a time, for a node that
+// removes unused logs. The prefix consists of letters, "-" and "/". A name may come twice, and its
+// log may be empty.
+//
+// A name is one token of its subject, so the server cannot filter by a prefix.
+func (s *Store) ListNames(
+	ctx context.Context, prefix string, visit func([]string) error,
+) error {
 	// A large stream takes one request for each 100,000 subjects.
 	ctx, cancel := context.WithTimeout(ctx, 30*s.opts.Timeout)
 	defer cancel()

@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -40,9 +39,6 @@ var ErrConfig = errors.New("nats: configuration")
 // Store keeps logs in a JetStream. It implements [stream.Store]. Its methods may be used
 // concurrently, while [Store.Run] runs.
 type Store struct {
-	//lint:ignore U1000 logbatch.AppenderOf reaches it.
-	batchPoint
-
 	opts   Options
 	target target
 	ears   string // the servers that push: those of target
@@ -149,7 +145,6 @@ func New(o Options) (*Store, error) {
 	}
 	s.cuts.Store(1)
 	s.life, s.end = context.WithCancel(context.Background())
-	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch, List: s.listNames}
 	s.tails.Store = s
 	return s, nil
 }

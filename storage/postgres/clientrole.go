@@ -63,7 +63,8 @@ const describedPartsSQL = `UNION ALL SELECT (k.oid, k.xmin)::text FROM relations
 	UNION ALL SELECT (t.oid, t.xmin)::text FROM pg_type t LEFT JOIN pg_class c ON c.oid = typrelid
 		WHERE t.oid >= 16384 AND typarray <> 0 AND (c.oid IS NULL OR relpersistence <> 't' AND NOT relispartition)`
 
-func (d *Database) schemaVersion(ctx context.Context) (string, error) {
+// CatalogVersion returns a text that changes with each migration.
+func (d *Database) CatalogVersion(ctx context.Context) (string, error) {
 	rows, err := d.query(ctx, fmt.Sprintf(policyVersionSQL, searchPathsSQL, describedPartsSQL), d.opts.Publication)
 	if err != nil {
 		return "", err

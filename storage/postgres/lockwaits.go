@@ -30,9 +30,9 @@ const lockWaitsSQL = `WITH RECURSIVE locks AS MATERIALIZED (SELECT pid, relation
 		ORDER BY blockers IS NOT NULL, xact_start LIMIT 5))
 	FROM ours o`
 
-// lockWaits is the [activity.LockWaits] of the database. It uses the feed's connection, which
+// LockWaits returns who waits for whom in the database. It uses the feed's connection, which
 // blocked work never has.
-func (d *Database) lockWaits(ctx context.Context) ([]activity.LockWait, error) {
+func (d *Database) LockWaits(ctx context.Context) ([]activity.LockWait, error) {
 	rows, err := d.query(ctx, lockWaitsSQL, applicationName, commandPattern)
 	waits := make([]activity.LockWait, len(rows))
 	for i := 0; err == nil && i < len(rows); i++ {

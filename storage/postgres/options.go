@@ -13,7 +13,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/feed"
@@ -75,13 +74,8 @@ var ErrConfig = errors.New("postgres: configuration")
 // are.
 var namePattern = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
 
-type attachment = attach.Point[sqlinfo.Attached]
-
 // Database is one PostgreSQL database. It may be used concurrently.
 type Database struct {
-	//lint:ignore U1000 sqlinfo.AttachedOf reaches it through a promoted method.
-	attachment
-
 	opts        Options
 	log         *slog.Logger
 	replication atomic.Pointer[pgconn.Config]
@@ -127,6 +121,8 @@ type Database struct {
 	stats       Stats
 	searchPaths *string  // see [Database.noteSearchPaths]; nil until it is first called
 	typeSchemas []string // quoted: the schemas of the extension types in use
+
+	omissions atomic.Pointer[sqlinfo.OmissionObserver] // see [Database.ObserveOmissions]
 }
 
 // Stats are the numbers of a database.
@@ -208,10 +204,6 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 		end()
 		return nil, fmt.Errorf("postgres: open: %w", err)
 	}
-	*sqlinfo.AttachedOf(d) = sqlinfo.Attached{
-		CheckSelects: d.validSelects, Gate: d.pool.gate, LockWaits: d.lockWaits, SchemaVersion: d.schemaVersion,
-		IsBadValue: isBadValue, IsBadParameter: isBadParameter,
-	}
 	if err := d.identify(ctx); err != nil {
 		d.Close()
 		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42704" { // an unknown setting
@@ -219,9 +211,6 @@ func Open(ctx context.Context, o Options) (*Database, error) {
 		}
 		return nil, fmt.Errorf("postgres: open: %w", err)
 	}
-	sqlinfo.AttachedOf(d).Pooled = d.pooled
-	sqlinfo.AttachedOf(d).HasUnknownZone = d.unknownZone != ""
-	sqlinfo.AttachedOf(d).PoolerFindings = d.pooler.findings()
 	return d, nil
 }
 

@@ -2,8 +2,6 @@ package postgres_test
 
 import (
 	"testing"
-
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 )
 
 // Compilers share descriptions for as long as the version stays the same.
@@ -40,7 +38,7 @@ func TestSchemaVersionChangesWithAllThatIsDescribed(t *testing.T) {
 		{"ALTER TABLE b RENAME TO t; ALTER TABLE c RENAME TO b; ALTER TABLE t RENAME TO c", true},
 	} {
 		e.exec(step.sql)
-		version, err := sqlinfo.AttachedOf(e.db).SchemaVersion(t.Context())
+		version, err := e.db.CatalogVersion(t.Context())
 		if err != nil || (version != last) != step.changes {
 			t.Errorf("after %s: the version %q became %q (error %v)", step.sql, last, version, err)
 		}

@@ -19,8 +19,10 @@ const (
 	lockNotAvailable = "55P03"
 )
 
-// validSelects is the [sqlinfo.SelectChecker] of the database. It gives up at a locked table.
-func (d *Database) validSelects(ctx context.Context, selects []string) ([]string, error) {
+// ValidSelects checks many SELECT statements in few round trips, without running them. It returns
+// those that it has found valid. The others may be valid too, and need a check of their own. It
+// gives up at a locked table.
+func (d *Database) ValidSelects(ctx context.Context, selects []string) ([]string, error) {
 	return bulk.Passing(selects, selectsPerCheck, func(group []string) (bool, error) {
 		sql, err := combineSelects(group)
 		if err != nil {

@@ -6,6 +6,10 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 )
 
+// ObserveOmissions sets who learns of the changes that the feed leaves out of a transaction that is
+// too large. It is for the row guards of a node, and replaces the previous observer.
+func (d *Database) ObserveOmissions(o sqlinfo.OmissionObserver) { d.omissions.Store(&o) }
+
 // isObserved reports whether a change of a transaction that is too large must be decoded all the
 // same, for a [sqlinfo.OmissionObserver].
 func (s *stream) isObserved(src *source, op byte, payload []byte) bool {
@@ -14,13 +18,13 @@ func (s *stream) isObserved(src *source, op byte, payload []byte) bool {
 	if s.lost != "" || keepsKey {
 		return false
 	}
-	observer := sqlinfo.AttachedOf(s.d).Omissions.Load()
+	observer := s.d.omissions.Load()
 	return observer != nil && (*observer).WantsOmitted(src.table)
 }
 
 // omit tells the observer of changes that the sink will not get.
 func (s *stream) omit(changes []feed.Change) {
-	observer := sqlinfo.AttachedOf(s.d).Omissions.Load()
+	observer := s.d.omissions.Load()
 	if observer == nil {
 		return
 	}
@@ -40,7 +44,7 @@ func (s *stream) sift(changes []feed.Change) {
 
 // noteRekeyed tells the observer that a deletion and an insert are the update of a key.
 func (s *stream) noteRekeyed(table *row.Table, before, after row.Row) {
-	if observer := sqlinfo.AttachedOf(s.d).Omissions.Load(); observer != nil {
+	if observer := s.d.omissions.Load(); observer != nil {
 		(*observer).Rekeyed(table, before, after, !s.hasRekeyed)
 	}
 	s.hasRekeyed = true

@@ -10,15 +10,22 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/tidewire/tidewire/internal/db/logbatch"
+	"github.com/tidewire/tidewire/stream"
 )
 
-type batchPoint = logbatch.Point
+var _ logbatch.Store = (*Store)(nil)
+
+// Self returns s. A node uses it to tell the store from a type that embeds it, whose own Append
+// it then calls in place of AppendBatch.
+func (s *Store) Self() stream.Store { return s }
 
 // appendDigest is the name by which a server knows the script of an append.
 var appendDigest = fmt.Sprintf("%x", sha1.Sum([]byte(logLua+appendLua)))
 
-// appendBatch sends entries in one pipeline to each server, with one wait for the replicas.
-func (s *Store) appendBatch(ctx context.Context, entries []*logbatch.Entry) {
+// AppendBatch sends entries in one pipeline to each server, with one wait for the replicas.
+//
+// A node calls it with entries that it has checked. Programs call Append.
+func (s *Store) AppendBatch(ctx context.Context, entries []*logbatch.Entry) {
 	logbatch.AppendEach(ctx, s, s.pipeline(ctx, entries))
 }
 

@@ -7,8 +7,14 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// listNames is a logbatch.Lister. It asks every server of a Redis Cluster.
-func (s *Store) listNames(ctx context.Context, prefix string, visit func([]string) error) error {
+// ListNames passes the names of the logs with a prefix to visit, some at a time, for a node that
+// removes unused logs. The prefix consists of letters, "-" and "/". A name may come twice, and its
+// log may be empty.
+//
+// It asks every server of a Redis Cluster.
+func (s *Store) ListNames(
+	ctx context.Context, prefix string, visit func([]string) error,
+) error {
 	client, err := s.connect(ctx)
 	if err != nil {
 		return err

@@ -23,7 +23,6 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/tidewire/tidewire/internal/base/dial"
-	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -52,9 +51,6 @@ var ErrConfig = errors.New("redis: configuration")
 // Store keeps logs in Redis. It implements [stream.Store]. Its methods may be used concurrently,
 // while [Store.Run] runs.
 type Store struct {
-	//lint:ignore U1000 logbatch.AppenderOf reaches it.
-	batchPoint
-
 	opts   Options
 	copies int64 // replicas that an append waits for
 	server rueidis.ClientOption
@@ -150,7 +146,6 @@ func New(o Options) (*Store, error) {
 	s := &Store{opts: o, copies: copies, server: server, log: o.Logger, dialing: make(chan struct{}, 1)}
 	s.life, s.end = context.WithCancel(context.Background())
 	s.server.DialCtxFn = s.dial
-	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch, List: s.listNames}
 	s.tails.Store = s
 	return s, nil
 }

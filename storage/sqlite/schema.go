@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/secrets"
@@ -88,7 +87,7 @@ func (c *conn) describe(name string) (*shape, error) {
 			s.table.Columns[o.column].Default = "rowid"
 		}
 	}
-	*exactkey.Of(s.table) = s.exactKey()
+	s.table.ExactKey = s.exactKey()
 	return s, c.markSecrets(s.table)
 }
 
@@ -107,7 +106,7 @@ func (c *conn) markSecrets(t *row.Table) error {
 
 // exactKey returns the columns in which the primary key may tell apart values that are equal under
 // the column's own collation.
-func (s *shape) exactKey() (columns exactkey.Columns) {
+func (s *shape) exactKey() (columns row.ExactKey) {
 	if s.alias {
 		return nil
 	}

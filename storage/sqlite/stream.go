@@ -15,7 +15,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -42,9 +41,6 @@ type StreamOptions struct {
 
 // Stream keeps logs in a file. It implements [stream.Store]. Its methods may be used concurrently.
 type Stream struct {
-	//lint:ignore U1000 logbatch.AppenderOf reaches it.
-	batchPoint
-
 	now      func() time.Time
 	logger   *slog.Logger
 	maxBatch int
@@ -173,7 +169,6 @@ func openStream(path string, opts StreamOptions) (*Stream, error) {
 		closing:  make(chan struct{}),
 		watchers: map[string][]*watcher{},
 	}
-	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch, List: logbatch.Paged(s.namesBetween)}
 	db, lock, file, err := open(path, opts.BusyTimeout)
 	if err != nil {
 		return nil, err

@@ -3,8 +3,18 @@ package sqlite
 import (
 	"context"
 
+	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/stream"
 )
+
+// ListNames passes the names of the logs with a prefix to visit, some at a time, for a node that
+// removes unused logs. The prefix consists of letters, "-" and "/". A name may come twice, and its
+// log may be empty.
+func (s *Stream) ListNames(
+	ctx context.Context, prefix string, visit func([]string) error,
+) error {
+	return logbatch.Paged(s.namesBetween)(ctx, prefix, visit)
+}
 
 // namesBetween returns one page for logbatch.Paged.
 func (s *Stream) namesBetween(ctx context.Context, after, before string) ([]string, error) {

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/ratelog"
 )
 
@@ -45,9 +44,6 @@ func New(log *slog.Logger, outcomeOf func(error) string) *Tracker {
 		running: map[*Operation]struct{}{}, sighted: map[string]time.Time{},
 	}
 }
-
-// TrackerOf returns the slot for the tracker in a node's access.Gate, which all its parts have.
-func TrackerOf(holder attach.Holder[*Tracker]) **Tracker { return attach.Of(holder) }
 
 type trackerKey struct{}
 

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
-
-	"github.com/tidewire/tidewire/internal/base/attach"
 )
 
 // The attributes of an actor leave out the claims that change with each token, and their id is the
@@ -88,16 +86,3 @@ func SameToken(a, b json.RawMessage, names []string) bool {
 	}
 	return !slices.ContainsFunc(names, func(name string) bool { return !bytes.Equal(FromToken(x, name), FromToken(y, name)) })
 }
-
-// TokenReader is a result that may depend on the claims in [TokenMember].
-type TokenReader interface {
-	// TokenClaims returns those of [OfToken] that its policies can read.
-	TokenClaims() []string
-	// SameStanding reports whether two actors get the same role and the same kind of plan.
-	SameStanding(a, b json.RawMessage) bool
-	// DeniedAt returns its version if its policies have refused the token with an error, or zero.
-	DeniedAt() uint64
-}
-
-// TokenReaderOf returns the slot in which a live result says what it reads of a token.
-func TokenReaderOf(holder attach.Holder[TokenReader]) *TokenReader { return attach.Of(holder) }

@@ -3,10 +3,6 @@ package logs
 
 import (
 	"strings"
-	"sync"
-	"time"
-
-	"github.com/tidewire/tidewire/internal/base/attach"
 )
 
 // The prefixes of the names of a durable stream's logs.
@@ -27,23 +23,6 @@ func IsRecord(name string) bool { return strings.HasPrefix(name, RecordPrefix) }
 func IsTransient(name string) bool {
 	return strings.HasPrefix(name, StreamPrefix) || strings.HasPrefix(name, ReadPrefix) || IsRecord(name)
 }
-
-// Annexes is what a store in memory shares with the row guards.
-type Annexes struct {
-	// Map holds further stores by their purpose. They last as long as this one, and take none of
-	// its room. This layer cannot import their type.
-	sync.Map
-	// Names returns the names with a prefix whose logs have entries.
-	Names func(prefix string) []string
-	// Now is the store's clock.
-	Now func() time.Time
-}
-
-// AnnexPoint holds [Annexes].
-type AnnexPoint = attach.Point[Annexes]
-
-// AnnexesOf returns those of a store.
-func AnnexesOf(store attach.Holder[Annexes]) *Annexes { return attach.Of(store) }
 
 // Unopened marks a store that could not be opened, and so refuses every call.
 type Unopened interface{ Unopened() }

@@ -68,7 +68,7 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 			continue
 		}
 		m.Write.Restrict(shown.Shown)
-		if t.returning[m.Name], err = exposure.ResponderOf(m.Write).Returning(ctx, shown); err != nil {
+		if t.returning[m.Name], err = m.Write.ReturningColumns(ctx, shown); err != nil {
 			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
 		}
 		// Inspect leaves out the secret columns that Returning has found.

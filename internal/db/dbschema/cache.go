@@ -112,8 +112,8 @@ func (c *Cache) readAfter(ctx context.Context, db feed.Database, since time.Time
 }
 
 func read(ctx context.Context, db feed.Database) (version string, err error) {
-	if ask := sqlinfo.AttachedOf(db).SchemaVersion; ask != nil {
-		return ask(ctx)
+	if versioned, ok := feed.As[sqlinfo.Versioned](db); ok {
+		return versioned.CatalogVersion(ctx)
 	}
 	if !HasCatalog(db) || sqldialect.Of(db.Engine()).SchemaVersion == "" {
 		return "", errors.ErrUnsupported

@@ -9,10 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 )
 
 func TestOneCallerRenewsEarlyAndNoneUsesAnExpiredVersion(t *testing.T) {
@@ -48,23 +46,20 @@ func TestUnknownVersionChangesWithTime(t *testing.T) {
 // versioned is a database whose only column is named after its version. A read takes a millisecond.
 type versioned struct {
 	feed.Database
-	attach.Point[sqlinfo.Attached]
 	version          string
 	isSilent         bool // it does not tell its version
 	versions, tables atomic.Int64
 }
 
-func newVersioned() *versioned {
-	db := &versioned{version: "first"}
-	sqlinfo.AttachedOf(db).SchemaVersion = func(ctx context.Context) (string, error) {
-		db.versions.Add(1)
-		time.Sleep(time.Millisecond)
-		if db.isSilent {
-			return "", errors.ErrUnsupported
-		}
-		return db.version, ctx.Err()
+func newVersioned() *versioned { return &versioned{version: "first"} }
+
+func (db *versioned) CatalogVersion(ctx context.Context) (string, error) {
+	db.versions.Add(1)
+	time.Sleep(time.Millisecond)
+	if db.isSilent {
+		return "", errors.ErrUnsupported
 	}
-	return db
+	return db.version, ctx.Err()
 }
 
 func (db *versioned) Table(ctx context.Context, _ row.Name) (*row.Table, error) {

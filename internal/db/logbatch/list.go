@@ -3,8 +3,6 @@ package logbatch
 import (
 	"context"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
-	"github.com/tidewire/tidewire/internal/base/logs"
 	"github.com/tidewire/tidewire/stream"
 )
 
@@ -19,11 +17,11 @@ type Lister func(ctx context.Context, prefix string, visit func(names []string) 
 func ListerOf(s stream.Store) Lister {
 	if memory, ok := s.(*stream.Memory); ok {
 		return func(_ context.Context, prefix string, visit func([]string) error) error {
-			return visit(logs.AnnexesOf(memory).Names(prefix))
+			return visit(memory.Names(prefix))
 		}
 	}
-	if holder, ok := s.(attach.Holder[Appender]); ok && AppenderOf(holder).Store == s {
-		return AppenderOf(holder).List
+	if store, ok := asStore(s); ok {
+		return store.ListNames
 	}
 	return nil
 }

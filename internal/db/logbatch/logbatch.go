@@ -7,7 +7,6 @@ package logbatch
 import (
 	"context"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/workers"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -23,21 +22,22 @@ type Entry struct {
 	Err    error
 }
 
-// Appender is how a store takes a batch.
-type Appender struct {
-	// Store tells the store from a type that embeds it, whose own Append must not be bypassed.
-	Store stream.Store
-	// Append gets at least one entry, and only those that pass [stream.Check].
-	Append func(ctx context.Context, entries []*Entry)
-	// List is what [ListerOf] returns.
-	List Lister
+// Store is a store that takes batches and lists its logs.
+type Store interface {
+	// AppendBatch gets at least one entry, and only those that pass [stream.Check].
+	AppendBatch(ctx context.Context, entries []*Entry)
+	// ListNames is a [Lister].
+	ListNames(ctx context.Context, prefix string, visit func(names []string) error) error
+	// Self returns the store that has these methods.
+	Self() stream.Store
 }
 
-// Point is embedded by the stores that take batches.
-type Point = attach.Point[Appender]
-
-// AppenderOf returns the slot for a store's appender.
-func AppenderOf(holder attach.Holder[Appender]) *Appender { return attach.Of(holder) }
+// asStore reports false for a type that only embeds a [Store], because that type's own Append must
+// not be bypassed.
+func asStore(s stream.Store) (Store, bool) {
+	store, ok := s.(Store)
+	return store, ok && store.Self() == s
+}
 
 // Append appends entries, each of which succeeds or fails by itself. Entries of the same log have
 // no order.
@@ -50,9 +50,8 @@ func Append(ctx context.Context, s stream.Store, entries []Entry) {
 			valid = append(valid, e)
 		}
 	}
-	holder, ok := s.(attach.Holder[Appender])
-	if ok && len(valid) > 0 && AppenderOf(holder).Store == s {
-		AppenderOf(holder).Append(ctx, valid)
+	if store, ok := asStore(s); ok && len(valid) > 0 {
+		store.AppendBatch(ctx, valid)
 		return
 	}
 	AppendEach(ctx, s, valid)

@@ -8,9 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/tidewire/tidewire/internal/base/attach"
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 )
 
 var (
@@ -191,11 +188,9 @@ type Table struct {
 	// exist, and only a subquery can read it. A feed delivers no change of a row that has an equal,
 	// but invalidates the table.
 	Keyless bool
-
-	exactKey
+	// ExactKey has the columns of Key that are compared by their bytes. It is usually empty.
+	ExactKey ExactKey
 }
-
-type exactKey = exactkey.Attachment
 
 // Identity returns the name that queries use: for a partition, that of its root.
 func (t *Table) Identity() Name {
@@ -231,7 +226,7 @@ func (t *Table) KeyOf(r Row) Value {
 // keyCollation returns the collation under which a column of the primary key identifies a row.
 func (t *Table) keyCollation(column int) Collation {
 	collation := t.Columns[column].Type.Collation
-	if collation != C && attach.Own(&t.exactKey).Has(column) {
+	if collation != C && t.ExactKey.Has(column) {
 		return C
 	}
 	return collation

@@ -23,10 +23,6 @@ type Analyzer interface {
 	AnalyzeSelect(ctx context.Context, sql string) (*Select, error)
 }
 
-// SelectChecker checks many SELECT statements in few round trips, without running them. It returns
-// those that it has found valid. The others may be valid too, and need a check of their own.
-type SelectChecker func(ctx context.Context, selects []string) (valid []string, err error)
-
 // Select describes a statement, including what its views do.
 type Select struct {
 	Params  []row.Type // nil for SQLite

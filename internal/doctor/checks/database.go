@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/db/dburl"
-	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/wire"
@@ -106,7 +105,7 @@ func (x *examination) databaseConnections(ctx context.Context) {
 }
 
 func (x *examination) poolerSettings(context.Context) {
-	x.found(sqlinfo.AttachedOf(x.db).PoolerFindings...)
+	x.found(x.postgres.CheckPooler()...)
 }
 
 func (x *examination) replication(ctx context.Context) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
@@ -91,7 +90,7 @@ func updatesDDL(name row.Name, entity *row.Table, o documents.Options, supabase 
 		lines = append(lines, "  actor text,", "  notified boolean NOT NULL DEFAULT false,")
 	}
 	// SQLite accepts a key that overrides a collation only if the reference omits its columns.
-	if !exactkey.Of(entity).Any() {
+	if !entity.ExactKey.Any() {
 		target += " (" + quoteAll(targets) + ")"
 	}
 	lines = append(lines,

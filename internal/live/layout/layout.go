@@ -5,7 +5,6 @@ package layout
 import (
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 )
 
@@ -32,7 +31,7 @@ func Of(table, other *row.Table) (Order, bool) {
 	partition := other.Root != row.Name{}
 	switch {
 	case !partition:
-		return nil, same && slices.Equal(other.Key, table.Key) && slices.Equal(*exactkey.Of(other), *exactkey.Of(table))
+		return nil, same && slices.Equal(other.Key, table.Key) && slices.Equal(other.ExactKey, table.ExactKey)
 	case same:
 		return nil, true
 	}

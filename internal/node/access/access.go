@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/activity"
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/budget"
 	"github.com/tidewire/tidewire/internal/base/latency"
 	"github.com/tidewire/tidewire/wire"
@@ -104,9 +103,6 @@ type Declared struct {
 
 // Gate asks guards. Its fields are set before the first question.
 type Gate struct {
-	//lint:ignore U1000 activity.TrackerOf reaches it through a promoted method.
-	tracker
-
 	// Timeout bounds each question.
 	Timeout time.Duration
 	// Waits bounds the questions that wait. Those about what stands are always asked.
@@ -115,11 +111,11 @@ type Gate struct {
 	Logger *slog.Logger
 	// Latency times guards. It may be nil.
 	Latency *latency.Histogram
+	// Activity records the guards that are slow. It may be nil.
+	Activity *activity.Tracker
 
 	failures atomic.Uint64
 }
-
-type tracker = attach.Point[*activity.Tracker]
 
 // Failures counts the questions that guards could not decide.
 func (g *Gate) Failures() uint64 { return g.failures.Load() }
@@ -154,7 +150,7 @@ func (g *Gate) Ask(ctx context.Context, d *Declared, what string, a Access, acti
 	defer func() {
 		if op == nil && time.Since(began) >= activity.Slow {
 			subject := activity.Subject{Kind: activity.GuardCheck, Name: what + " " + a.Channel, Actors: activity.Actor(a.Actor.ID)}
-			(*activity.TrackerOf(g)).Add(subject, activity.Guard, began, err)
+			g.Activity.Add(subject, activity.Guard, began, err)
 		}
 	}()
 	leave, ok := g.Waits.Enter(&d.line, AskingAgain(ctx))

@@ -22,7 +22,6 @@ import (
 	"github.com/tidewire/tidewire/internal/base/activity"
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/internal/node/clients/sessions"
 	"github.com/tidewire/tidewire/internal/node/cluster"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
@@ -30,6 +29,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/queries"
 	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rest"
+	"github.com/tidewire/tidewire/internal/node/session"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/internal/node/webhooks/committed"
 )
@@ -39,7 +39,7 @@ type Config struct {
 	Door     *access.Door
 	Problems *rest.Problems
 	Logger   *slog.Logger
-	Sessions *sessions.Holder
+	Sessions *session.Holder
 	// Holders have all connected clients. The first is Sessions.
 	Holders   clients.Holders
 	Mutations *mutations.Mutations

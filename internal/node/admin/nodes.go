@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/base/buildinfo"
-	"github.com/tidewire/tidewire/internal/node/health"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/internal/node/webhooks/committed"
 )
@@ -34,7 +33,7 @@ func (a *API) listNodes(r *http.Request) (any, error) {
 	local := Node{Name: a.node(), Build: a.Sessions.Build, Reachable: true, Connections: stats.Conns, Channels: stats.Channels}
 	local.Version = buildinfo.Version()
 	if a.Cluster != nil {
-		if reason := health.Of(a.Cluster).Down(); reason != nil {
+		if reason := a.Cluster.Health.Down(); reason != nil {
 			local.StoodDown = reason.Error()
 		}
 	}

@@ -1,7 +1,6 @@
 package channels
 
 import (
-	"github.com/tidewire/tidewire/internal/hub/barrier"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 )
 
@@ -59,8 +58,7 @@ func (p *pass) holdBackLocked() {
 	}
 	s := p.sub
 	if p.valve == nil {
-		closeValve := *barrier.ValveCloserOf(s.channels.Hub)
-		p.valve = closeValve(s.client.Conn(), s.name)
+		p.valve = s.client.Conn().CloseValve(s.name)
 	}
 	p.flow = heldBack
 	count := p.valve.Count()

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/rejection"
-	"github.com/tidewire/tidewire/internal/hub/barrier"
+	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/node/source"
@@ -63,7 +63,7 @@ type pass struct {
 	why       error // of the cut
 	reviewing bool  // a task in the lane will look at the state
 	flow      flowState
-	valve     barrier.Valve // nil while it is flowing
+	valve     *hub.Valve // nil while it is flowing
 }
 
 func rowRequest(cl source.Client, o *declared, channel string, action access.Action) rowguard.Request {

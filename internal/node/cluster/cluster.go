@@ -48,7 +48,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/internal/base/buildinfo"
 	"github.com/tidewire/tidewire/internal/hub/barrier"
@@ -131,13 +130,12 @@ type Config struct {
 	Lost func()
 }
 
-type healthPoint = attach.Point[health.Monitor]
-
 // Cluster is a node's view of all nodes. Its methods may be called from any goroutine.
 type Cluster struct {
 	Config
-	//lint:ignore U1000 health.Of reaches it.
-	healthPoint
+	// Health decides whether the node stands down. The node may replace its functions before Run.
+	Health *health.Monitor
+
 	back  chan struct{} // has an element when an entry about this node has come back
 	there chan struct{} // closed when the node is one of the nodes for the first time
 	aside atomic.Bool   // see Among
@@ -191,11 +189,9 @@ func New(c Config) *Cluster {
 	cl.needed = c.Barrier.Request()
 	cl.lost = time.AfterFunc(hold, c.Lost)
 	cl.lost.Stop() // until the node is there
-	monitor := health.Of(cl)
-	monitor.Check = cl.check
-	monitor.OthersReady = cl.othersReady
-	monitor.SendAway = c.Spread
-	monitor.Logger = c.Logger
+	cl.Health = &health.Monitor{
+		Check: cl.check, OthersReady: cl.othersReady, SendAway: c.Spread, Logger: c.Logger,
+	}
 	return cl
 }
 
@@ -355,7 +351,7 @@ func (c *Cluster) Run(ctx context.Context) {
 	defer tasks.Wait()
 	tasks.Go(func() { c.follow(ctx) })
 	tasks.Go(func() { c.followOrders(ctx, &tasks) })
-	tasks.Go(func() { health.Of(c).Run(ctx) })
+	tasks.Go(func() { c.Health.Run(ctx) })
 	tick := time.NewTicker(beat)
 	defer tick.Stop()
 	for name := c.Name(); ; {

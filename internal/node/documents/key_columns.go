@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/db/exactkey"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -42,7 +41,7 @@ func (c keyColumn) operands() []string {
 // entityColumns returns those of [Tables.EntityKey].
 func (t Tables) entityColumns() (columns []keyColumn) {
 	for _, i := range t.Entity.Key {
-		columns = append(columns, newKeyColumn(t.Entity, t.Entity.Columns[i].Name, exactkey.Of(t.Entity).Collate(i)))
+		columns = append(columns, newKeyColumn(t.Entity, t.Entity.Columns[i].Name, t.Entity.ExactKey.Collate(i)))
 	}
 	return columns
 }
@@ -87,7 +86,7 @@ func (t Tables) referenceInBytes(name string, target int) string {
 			return `::text COLLATE "C"`
 		}
 	case row.SQLite:
-		comparesLikeKey := own.Collation == key.Collation && !exactkey.Of(t.Entity).Has(target)
+		comparesLikeKey := own.Collation == key.Collation && !t.Entity.ExactKey.Has(target)
 		if own.Collation != row.C && !comparesLikeKey {
 			return " COLLATE BINARY"
 		}

@@ -20,7 +20,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/backoff"
 )
 
@@ -45,9 +44,6 @@ type Monitor struct {
 	reason error      // nil unless the node is down
 	work   map[context.Context]context.CancelFunc
 }
-
-// Of returns the monitor of a cluster.
-func Of(holder attach.Holder[Monitor]) *Monitor { return attach.Of(holder) }
 
 // Down returns why the node stands down, or nil if it does not.
 func (m *Monitor) Down() error {

@@ -19,7 +19,7 @@ func TestRecordsOfDeletedDocumentsAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := len(logs.AnnexesOf(store).Names(logs.RecordPrefix)); got != maxSpares+1 {
+	if got := len(store.Names(logs.RecordPrefix)); got != maxSpares+1 {
 		t.Errorf("%d logs are left, want %d records and their queue", got, maxSpares)
 	}
 }

@@ -43,9 +43,7 @@ func (k *Keeper) recordStore(kind string) stream.Store {
 		if k.Database == nil {
 			bounds = stream.MemoryOptions{MaxLogs: math.MaxInt, MaxBytes: math.MaxInt64}
 		}
-		bounds.Now = logs.AnnexesOf(data).Now
-		annex, _ := logs.AnnexesOf(data).LoadOrStore(kind, stream.NewMemory(bounds))
-		return annex.(stream.Store)
+		return data.Annex(kind, bounds)
 	case logs.Unopened:
 		return stream.NewMemory(bounds)
 	}

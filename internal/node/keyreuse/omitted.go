@@ -24,8 +24,9 @@ type omission struct {
 // observeOmissions is only for guards that run. A database has one observer, and the guards that a
 // reload declares share that database.
 func (l *Ledger) observeOmissions() {
-	var observer sqlinfo.OmissionObserver = l
-	sqlinfo.AttachedOf(l.opts.Database).Omissions.Store(&observer)
+	if db, ok := feed.As[sqlinfo.Omitting](l.opts.Database); ok {
+		db.ObserveOmissions(l)
+	}
 }
 
 // WantsOmitted implements sqlinfo.OmissionObserver.

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/logs"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/stream"
@@ -21,8 +20,20 @@ var errDown = errors.New("the store is down")
 // listedStore lists some number of records and no data. Each read fails after a second.
 type listedStore struct {
 	stream.Store
-	attach.Point[logbatch.Appender]
+	list  logbatch.Lister
 	reads atomic.Int64
+}
+
+func (s *listedStore) Self() stream.Store { return s }
+
+func (s *listedStore) AppendBatch(ctx context.Context, entries []*logbatch.Entry) {
+	logbatch.AppendEach(ctx, s, entries)
+}
+
+func (s *listedStore) ListNames(
+	ctx context.Context, prefix string, visit func([]string) error,
+) error {
+	return s.list(ctx, prefix, visit)
 }
 
 func (s *listedStore) Head(context.Context, string) (stream.Head, error) {
@@ -35,8 +46,7 @@ func (s *listedStore) Head(context.Context, string) (stream.Head, error) {
 func newSweepOver(records int, searchData func(*sweep)) (*sweep, *listedStore) {
 	store := &listedStore{}
 	s := &sweep{keeper: &Keeper{Store: store, data: store}}
-	logbatch.AppenderOf(store).Store = store
-	logbatch.AppenderOf(store).List = func(_ context.Context, prefix string, visit func([]string) error) error {
+	store.list = func(_ context.Context, prefix string, visit func([]string) error) error {
 		if prefix != logs.RecordPrefix {
 			searchData(s)
 			return nil

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/nested"
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/actorjson"
@@ -19,15 +18,15 @@ import (
 // A backend can run a mutation as one of its users. The write then has that user's guard, rules,
 // idempotency keys and bound on concurrent writes, as if the user's own client had sent it.
 
-// runner gives the node [Mutations.runAs] and [Mutations.lookUp].
-type runner = attach.Point[clients.Writes]
-
 // onBehalfOf returns the client that stands for a backend's user.
 func onBehalfOf(actor access.Actor) client {
 	return client{actor, clients.Share(actor.ID, "backend")}
 }
 
-func (ms *Mutations) runAs(ctx context.Context, actor access.Actor, name, key string, input json.RawMessage) (mutation.Answer, error) {
+// RunAs runs a mutation as if a client of the actor had sent it.
+func (ms *Mutations) RunAs(
+	ctx context.Context, actor access.Actor, name, key string, input json.RawMessage,
+) (mutation.Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, ms.Timeout)
 	defer cancel()
 	a, err := ms.run(ctx, onBehalfOf(actor), keyedRequest{Key: key, Name: name, request: request{Input: input}})

@@ -44,10 +44,10 @@ func (ms *Mutations) check(ctx context.Context) error {
 func (ms *Mutations) checkOne(ctx context.Context, d *declared, shown *exposure.Columns) error {
 	err := d.prepare(ctx)
 	if err == nil && d.write != nil {
-		err = exposure.ResponderOf(d.write).Check(ctx, shown)
+		err = d.write.CheckResponses(ctx, shown)
 	}
 	if err == nil && d.write != nil {
-		err = exposure.ResponderOf(d.write).CheckLocks(ctx)
+		err = d.write.CheckLocks(ctx)
 	}
 	for _, wrong := range []error{query.ErrDefinition, feed.ErrNoTable, feed.ErrTableUnfit, feed.ErrStatement} {
 		if errors.Is(err, wrong) {

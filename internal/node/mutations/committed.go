@@ -3,16 +3,10 @@ package mutations
 import (
 	"errors"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/db/outbox"
 	"github.com/tidewire/tidewire/internal/node/webhooks/committed"
 	"github.com/tidewire/tidewire/mutation"
 )
-
-type eventService = attach.Point[*committed.Service]
-
-// events returns nil unless the mutations belong to a node.
-func (ms *Mutations) events() *committed.Service { return *committed.ServiceOf(&ms.Config) }
 
 // checkWebhooks returns an error that continues a sentence about a mutation's webhooks.
 func (ms *Mutations) checkWebhooks(m Mutation) error {
@@ -23,7 +17,7 @@ func (ms *Mutations) checkWebhooks(m Mutation) error {
 	if _, stores := own.Store.(interface{ Outbox() outbox.Database }); !stores {
 		return errors.New("needs a transaction in the node's database, which stores the event")
 	}
-	return ms.events().Check(m.Webhooks)
+	return ms.Committed.Check(m.Webhooks)
 }
 
 // runnerOf returns what runs one call of a mutation, and stores its event if it has the webhook.
@@ -36,5 +30,5 @@ func (ms *Mutations) runnerOf(d *declared) mutation.Runner {
 	if d.Write != nil && d.Write.SQL == nil {
 		content = committed.Records
 	}
-	return ms.events().Recording(d.Run.(mutation.Mutation), content)
+	return ms.Committed.Recording(d.Run.(mutation.Mutation), content)
 }

@@ -32,7 +32,7 @@ func (ms *Mutations) track(ctx context.Context, name string, input json.RawMessa
 	}
 	subject := activity.Subject{Kind: activity.Mutation, Name: m.Name, Actors: activity.Actor(actor.ID)}
 	subject.Inputs = func() []string { return []string{string(input)} }
-	return (*activity.TrackerOf(ms.Gate)).Begin(ctx, subject, activity.Server)
+	return ms.Gate.Activity.Begin(ctx, subject, activity.Server)
 }
 
 // observed runs a mutation and reports it to the tracker and to Config.Observe.
@@ -40,7 +40,7 @@ func (ms *Mutations) observed(ctx context.Context, actor access.Actor, c *mutati
 	start := time.Now()
 	a, err := ms.do(ctx, actor, c)
 	if err == nil && !a.Repeated {
-		(*activity.TrackerOf(ms.Gate)).Applied(appliedOf(actor, c.Name, a.Records))
+		ms.Gate.Activity.Applied(appliedOf(actor, c.Name, a.Records))
 	}
 	if ms.Observe != nil {
 		ms.mu.RLock()

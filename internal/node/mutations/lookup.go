@@ -34,9 +34,14 @@ func isSecret(key string) bool {
 	return outboxKey.MatchString(key) && strings.IndexByte(key, '/') >= minSecretPrefix
 }
 
-// lookUp tells a client which records its own writes have made, and runs none of them. data and the
+// CanLookUp reports whether there is a database, which [Mutations.LookUp] needs.
+func (ms *Mutations) CanLookUp() bool { return ms.Database != nil }
+
+// LookUp tells a client which records its own writes have made, and runs none of them. data and the
 // result are those of the frames "lookup" and "found". It needs [Config.Database].
-func (ms *Mutations) lookUp(ctx context.Context, cl source.Client, data []byte, limit int) ([]byte, error) {
+func (ms *Mutations) LookUp(
+	ctx context.Context, cl source.Client, data []byte, limit int,
+) ([]byte, error) {
 	byStore, err := ms.keysByStore(data)
 	if err != nil {
 		return nil, err

@@ -33,9 +33,9 @@ import (
 	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node/access"
-	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
+	"github.com/tidewire/tidewire/internal/node/webhooks/committed"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/internal/write/exposure"
@@ -80,9 +80,6 @@ const DefaultKeep = 7 * 24 * time.Hour
 
 // Config is what [Mutations] need. All of it is required.
 type Config struct {
-	//lint:ignore U1000 committed.ServiceOf reaches it through a promoted method.
-	eventService
-
 	Door     *access.Door
 	Gate     *access.Gate
 	Problems *rest.Problems
@@ -105,6 +102,8 @@ type Config struct {
 	Entity   func(name string) (live.Entity, bool)
 	// Catalog returns what the conditions of entities can name. It may be nil.
 	Catalog func(context.Context) query.Catalog
+	// Committed stores the events of mutations with that webhook. It may be nil.
+	Committed *committed.Service
 }
 
 // writable is a database that declared writes can write to.
@@ -114,9 +113,6 @@ type writable interface {
 
 // Mutations are those of a node. Their methods may be called from any goroutine.
 type Mutations struct {
-	//lint:ignore U1000 clients.WritesOf reaches it through a promoted method.
-	runner
-
 	Config
 	// Exposure has the columns that responses may contain. The node adds its entities and queries.
 	Exposure exposure.Columns
@@ -187,20 +183,15 @@ func (d *declared) prepare(ctx context.Context) error {
 func New(c Config) *Mutations {
 	ms := &Mutations{Config: c, failures: ratelog.Failures(c.Logger), byName: map[string]*declared{}}
 	ms.shown = &ms.Exposure
-	clients.WritesOf(ms).RunAs = ms.runAs
-	clients.WritesOf(ms).Compared = ms.comparedWrites
-	if c.Database != nil {
-		clients.WritesOf(ms).Lookup = ms.lookUp
-	}
 	if c.Database != nil && c.Entity != nil {
 		ms.permissions = write.NewPermissions(c.Entity, c.Database, c.Catalog)
 	}
 	return ms
 }
 
-// comparedWrites describes the mutations that detect conflicts, by name and alias. A client needs
+// ComparedWrites describes the mutations that detect conflicts, by name and alias. A client needs
 // that to send "before" for a definition that was not generated.
-func (ms *Mutations) comparedWrites() map[string]*wire.ComparedWrite {
+func (ms *Mutations) ComparedWrites() map[string]*wire.ComparedWrite {
 	ms.mu.RLock()
 	defer ms.mu.RUnlock()
 	writes := map[string]*wire.ComparedWrite{}
@@ -223,14 +214,14 @@ func (ms *Mutations) newDeclared(m Mutation) (*declared, error) {
 		return nil, wire.Errorf(wire.CodeConfigInvalid, "mutation %q: %v", m.Name, err)
 	}
 	if require != nil {
-		*inputs.RulesOf(require) = input
+		require.UseInput(input)
 	}
 	var w *write.Write
 	if m.Write != nil {
 		if m.Run, w, err = ms.write(m, require); err != nil {
 			return nil, &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
 		}
-		exposure.ResponderOf(w).Input = input
+		w.UseInput(input)
 	}
 	return &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w, require: require, input: input}, nil
 }
@@ -272,7 +263,7 @@ func (ms *Mutations) Declare(m Mutation) error {
 		ms.byName[name] = d
 	}
 	if len(m.Webhooks) > 0 {
-		ms.events().SetDeclared(true)
+		ms.Committed.SetDeclared(true)
 	}
 	if own, ok := m.Run.(mutation.Mutation); ok && !slices.Contains(ms.stores, own.Store) {
 		ms.stores = append(ms.stores, own.Store)
@@ -311,7 +302,7 @@ func (ms *Mutations) write(m Mutation, require *write.Requirement) (run mutation
 	w.UseRequirement(require)
 	w.UseCatalog(ms.Catalog)
 	w.Restrict(ms.Exposure.Shown)
-	exposure.ResponderOf(w).Budget = ms.MutationBytes
+	w.UseBudget(ms.MutationBytes)
 	return mutation.Mutation{Store: store, Run: w.Run, Prepare: w.Prepare, Violated: w.Violated}, w, err
 }
 

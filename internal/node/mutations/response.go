@@ -14,13 +14,13 @@ import (
 // function, which decides that by itself.
 func (ms *Mutations) respond(ctx context.Context, w *write.Write, c *mutation.Call, attempt exposure.Attempt) (mutation.Answer, error) {
 	if w == nil {
-		exposure.NarrowedOf(c).Narrowed = true
+		c.Narrowing().Narrowed = true
 		return attempt(ctx)
 	}
 	ms.mu.RLock()
 	shown := ms.shown
 	ms.mu.RUnlock()
-	return exposure.ResponderOf(w).Respond(ctx, shown, c, attempt)
+	return w.Respond(ctx, shown, c, attempt)
 }
 
 // respondWithStored limits the stored answer of a mutation that the actor may no longer run. m is
@@ -30,7 +30,7 @@ func (ms *Mutations) respondWithStored(ctx context.Context, m *declared, c *muta
 	if m != nil {
 		return ms.respond(ctx, m.write, c, stored)
 	}
-	if exposure.NarrowedOf(c).Narrowed {
+	if c.Narrowing().Narrowed {
 		return a, nil
 	}
 	if mayHaveRows(a.Result) { // Only the declaration could tell which columns they have.

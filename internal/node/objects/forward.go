@@ -86,7 +86,7 @@ func (o *Objects) watch(ctx context.Context, address string, gone func()) {
 func (o *Objects) Interrupt() {
 	o.mu.Lock()
 	end := o.endTenure
-	o.tenure, o.endTenure = context.WithCancel(o.requests.Running())
+	o.tenure, o.endTenure = context.WithCancel(o.Requests.Running())
 	o.mu.Unlock()
 	end()
 }

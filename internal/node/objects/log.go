@@ -95,7 +95,7 @@ func (o *Objects) serveLog(w http.ResponseWriter, r *http.Request, id string, c 
 		}
 		return o.streamLog(w, r, id, c, from)
 	}
-	free, err := o.requests.TakePlace(c) // while the page is in memory
+	free, err := o.Requests.TakePlace(c) // while the page is in memory
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (o *Objects) serveLog(w http.ResponseWriter, r *http.Request, id string, c 
 		if err != nil {
 			return err
 		}
-		if err := o.requests.ConfirmPage(r.Context(), c); err != nil {
+		if err := o.Requests.ConfirmPage(r.Context(), c); err != nil {
 			return err
 		}
 		o.answering(w)
@@ -208,7 +208,7 @@ type followed struct {
 // the client leaves, the event's time is over or the node drains. The client then comes back with
 // the id of the last event.
 func (o *Objects) streamLog(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller, from stream.Position) error {
-	free, err := o.requests.TakePlace(c)
+	free, err := o.Requests.TakePlace(c)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/tidewire/tidewire/internal/base/budget"
 	"github.com/tidewire/tidewire/internal/hub/barrier"
 	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/node/keyreuse"
 	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
@@ -74,10 +75,12 @@ type Config struct {
 // goroutine.
 type Objects struct {
 	Config
-	//lint:ignore U1000 requests.LinksOf reaches it.
-	linkPoint
-	rules    *access.Rules[*declared]
-	requests *requests.Requests
+	// Rows connects the objects with the node's row guards.
+	Rows keyreuse.Link
+	// Requests are those of the objects. The node's durable streams use them too.
+	Requests *requests.Requests
+
+	rules *access.Rules[*declared]
 
 	mu        sync.Mutex      // guards below
 	tenure    context.Context // see here
@@ -88,14 +91,13 @@ type Objects struct {
 // New returns objects of which none is declared to clients.
 func New(c Config) *Objects {
 	o := &Objects{Config: c, rules: access.NewRules[*declared]("object", c.Logger), held: map[string]*held{}}
-	o.requests = requests.New(requests.Config{
+	o.Requests = requests.New(requests.Config{
 		Door: c.Door, Gate: c.Gate, Admissions: c.Admissions, Logger: c.Logger, Barrier: c.Barrier,
 		Places: c.Waits, PlacesPerClient: c.WaitsPerClient, Writes: c.Writes, AnonymousWrites: c.Offices,
 	})
-	requests.LinksOf(o).Rows.RuleOf = func(id string) *rowguard.Rule { return o.subjectOf(id).Row }
+	o.Rows.RuleOf = func(id string) *rowguard.Rule { return o.subjectOf(id).Row }
 	o.initKeeper()
-	requests.LinksOf(o).Requests = o.requests
-	o.tenure, o.endTenure = context.WithCancel(o.requests.Running())
+	o.tenure, o.endTenure = context.WithCancel(o.Requests.Running())
 	return o
 }
 
@@ -155,9 +157,9 @@ func (o *Objects) about(action access.Action, handle handler) http.HandlerFunc {
 		subject := o.subjectOf(id)
 		isLog := strings.HasSuffix(r.URL.Path, "/log")
 		if isLog {
-			subject.Ledger = requests.LinksOf(o).Rows.Ledger
+			subject.Ledger = o.Rows.Ledger
 		}
-		c, err := o.requests.Admit(r, subject, action)
+		c, err := o.Requests.Admit(r, subject, action)
 		if err == nil {
 			defer c.End()
 		}

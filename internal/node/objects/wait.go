@@ -73,7 +73,7 @@ func (o *Objects) serveWait(w http.ResponseWriter, r *http.Request, id string, c
 	if err != nil {
 		return err
 	}
-	free, err := o.requests.TakePlace(c)
+	free, err := o.Requests.TakePlace(c)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ type held struct {
 
 // serveSubscribe is POST …/channels/{channel}/subscriptions.
 func (o *Objects) serveSubscribe(w http.ResponseWriter, r *http.Request, id string, c *requests.Caller) error {
-	free, err := o.requests.TakePlace(c)
+	free, err := o.Requests.TakePlace(c)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node/protocol/dialect"
@@ -30,11 +29,9 @@ const (
 	withdrawnSnapshot = `{"type":"snapshot","qid":%q,"version":1,"epoch":%q,"key":["id"],"rows":[],"sum":%q}`
 )
 
-func deniedAt(e *live.Entry) uint64 { return (*claims.TokenReaderOf(e)).DeniedAt() }
-
 // markDenial returns a frame of an entry as subscribers get it.
 func markDenial(e *live.Entry, f live.Frame) live.Frame {
-	if f.Snapshot && f.Version == deniedAt(e) {
+	if f.Snapshot && f.Version == e.DeniedAt() {
 		f.Payload = append(slices.Clip(f.Payload[:len(f.Payload)-1]), `,"denied":true}`...)
 	}
 	return f

@@ -55,6 +55,9 @@ type Query struct {
 	// Guard decides who may subscribe: Access.Action is [access.Query], Access.Channel the query's
 	// name. Nil denies it to clients.
 	Guard access.Guard
+	// GuardInputs are the inputs that the guard reads. Nil means that nothing is known of the
+	// guard: it may read any input, and may wait for the database.
+	GuardInputs []string
 	// Policy, if not nil, decides for each row whether an actor sees it, where Definition.Visible
 	// cannot say it. An entry is then of one actor, and costs what one costs.
 	Policy live.Policy
@@ -275,7 +278,7 @@ func (qs *Queries) resultOnce(ctx context.Context, name string, input, actor jso
 		return nil, err
 	}
 	snapshot := e.Snapshot()
-	if snapshot.Version == deniedAt(e) {
+	if snapshot.Version == e.DeniedAt() {
 		return nil, wire.Errorf(wire.CodeTopicForbidden, "the database's policies or grants deny this query")
 	}
 	return withWindow(snapshot.Payload, e), nil

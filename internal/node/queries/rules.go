@@ -25,7 +25,7 @@ type rules struct {
 func (qs *Queries) newRules(q Query) *rules {
 	entity, _ := qs.engine.Entity(q.Entity)
 	r := &rules{guard: access.Declared{Guard: q.Guard}, policyClaims: q.PolicyClaims}
-	r.guardReadsInputs = (&exposure.Query{Definition: q.Definition}).GuardReadsInputs()
+	r.guardReadsInputs = (&exposure.Query{GuardInputs: q.GuardInputs}).GuardReadsInputs()
 	if q.Policy == nil && entity.Policy == nil {
 		r.policyClaims = []string{}
 	}
@@ -62,7 +62,7 @@ func (s *subscription) outdated(e *live.Entry) bool {
 	switch {
 	case bytes.Equal(now, s.actor):
 		return false
-	case !claims.SameToken(now, s.actor, (*claims.TokenReaderOf(e)).TokenClaims()):
+	case !claims.SameToken(now, s.actor, e.TokenClaims()):
 		return true
 	case bytes.Equal(claims.WithoutToken(now), claims.WithoutToken(s.actor)):
 		return false
@@ -73,7 +73,7 @@ func (s *subscription) outdated(e *live.Entry) bool {
 		slices.ContainsFunc(names, func(name string) bool { return !bytes.Equal(before[name], after[name]) }) {
 		return true
 	}
-	if len(e.Query().RowSecurity) > 0 && !(*claims.TokenReaderOf(e)).SameStanding(s.actor, now) {
+	if len(e.Query().RowSecurity) > 0 && !e.SameStanding(s.actor, now) {
 		return true
 	}
 	_, input, err := e.Query().Window(s.input)

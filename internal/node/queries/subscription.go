@@ -331,7 +331,7 @@ func (s *subscription) place(since *wire.Since, have []uint32) error {
 		epoch := e.Epoch()
 		_, ok := s.framesSince(e, since.Offset, 1)
 		// Only a snapshot tells a client of a denial.
-		ok = ok && since.Epoch == epoch && deniedAt(e) == 0 && epoch == e.Epoch()
+		ok = ok && since.Epoch == epoch && e.DeniedAt() == 0 && epoch == e.Epoch()
 		if ok {
 			o.Offset = since.Offset
 		} else if f, usable := s.deltaFrom(e, *since, epoch); usable {

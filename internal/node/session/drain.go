@@ -19,10 +19,11 @@ func (s *Session) SendAway(after time.Duration) bool { return s.say(wire.Reconne
 // Spread has every client connect again, in its own slot of the window. Those that cannot be told
 // are closed.
 func (sv *Server) Spread(window time.Duration) {
-	sv.spread(window, func(*access.Grant) bool { return true })
+	sv.SpreadChosen(window, func(*access.Grant) bool { return true })
 }
 
-func (sv *Server) spread(window time.Duration, chosen func(*access.Grant) bool) {
+// SpreadChosen is [Server.Spread] for the clients with the chosen grants.
+func (sv *Server) SpreadChosen(window time.Duration, chosen func(*access.Grant) bool) {
 	window = max(window, 0)
 	var all []*Session
 	sv.Each(func(s *Session) {

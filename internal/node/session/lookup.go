@@ -4,8 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
-	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -16,14 +15,23 @@ const (
 	lookupTimeout = 3 * time.Second
 )
 
-// nodePoint lets the node connect its sessions to its mutations, and reconnect some of them.
-type nodePoint = attach.Point[clients.Sessions]
+// Writes is what sessions need of the node's mutations.
+type Writes interface {
+	// CanLookUp reports whether there is a database, which LookUp needs.
+	CanLookUp() bool
+	// LookUp turns the data of the frame "lookup" into that of "found", which has about limit bytes
+	// at most.
+	LookUp(ctx context.Context, cl source.Client, data []byte, limit int) ([]byte, error)
+	// ComparedWrites returns [wire.Welcome.Conflicts].
+	ComparedWrites() map[string]*wire.ComparedWrite
+}
+
+func (sv *Server) canLookUp() bool { return sv.Writes != nil && sv.Writes.CanLookUp() }
 
 // lookUp tells the client which of its writes have been applied.
 func (s *Session) lookUp(c wire.Command) error {
 	sv := s.server
-	lookUp := clients.SessionsOf(sv).Writes.Lookup
-	if lookUp == nil {
+	if !sv.canLookUp() {
 		return wire.Errorf(wire.CodeProtocolVersion, "this server has no database in which to look up writes")
 	}
 	leave, ok := sv.Waits.Enter(&sv.lookups, false)
@@ -33,7 +41,7 @@ func (s *Session) lookUp(c wire.Command) error {
 	defer leave()
 	ctx, cancel := context.WithTimeout(context.Background(), min(sv.CommandTimeout, lookupTimeout))
 	defer cancel()
-	found, err := lookUp(ctx, s, c.Data, sv.Limits.FrameBytes)
+	found, err := sv.Writes.LookUp(ctx, s, c.Data, sv.Limits.FrameBytes)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Config is what a [Server] needs. All of it is required but Reauthenticate, Build and
+// Config is what a [Server] needs. All of it is required but Reauthenticate, Writes, Build and
 // Webhooks.
 type Config struct {
 	Hub      *hub.Hub
@@ -56,6 +56,8 @@ type Config struct {
 	// Sources are what can be subscribed. The first that knows a command takes it.
 	Sources []source.Source
 	Tenants *access.Tenants
+	// Writes answers what clients ask about mutations. Nil means that there are none.
+	Writes Writes
 	// Reauthenticate checks a token that a client sends on an open connection. Nil refuses all.
 	Reauthenticate func(ctx context.Context, token string) (*access.Grant, error)
 	// Waits bounds the clients that wait for Reauthenticate, or for a lookup of their writes.
@@ -92,9 +94,6 @@ type Config struct {
 
 // Server holds the sessions of a node. Its methods may be called from any goroutine.
 type Server struct {
-	//lint:ignore U1000 clients.SessionsOf reaches it through a promoted method.
-	nodePoint
-
 	Config
 	observer        Observer
 	started         time.Time
@@ -110,9 +109,7 @@ type Server struct {
 
 // New makes a server. It starts nothing: see [Server.Run].
 func New(c Config) *Server {
-	sv := &Server{Config: c, observer: unobserved{}, started: time.Now()}
-	clients.SessionsOf(sv).Reconnect = sv.spread
-	return sv
+	return &Server{Config: c, observer: unobserved{}, started: time.Now()}
 }
 
 // RefreshFailures counts the grants that could not be decided again.

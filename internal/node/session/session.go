@@ -332,10 +332,10 @@ func (s *Session) welcome(first bool) {
 		Spare:       true,
 		Standby:     sv.Standby,
 		Streams:     sv.Streams,
-		Lookup:      clients.SessionsOf(sv).Writes.Lookup != nil,
+		Lookup:      sv.canLookUp(),
 	}
-	if compared := clients.SessionsOf(sv).Writes.Compared; first && compared != nil {
-		w.Conflicts = compared()
+	if first && sv.Writes != nil {
+		w.Conflicts = sv.Writes.ComparedWrites()
 	}
 	w.Session, _ = s.Identity()
 	if g := s.grant(); g != nil {

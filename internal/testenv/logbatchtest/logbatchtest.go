@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/stream"
@@ -40,8 +39,11 @@ func wantAppended(t *testing.T, entries []logbatch.Entry, offset uint64) {
 // wrapper is like a type of a user that embeds a store, and has an Append of its own.
 type wrapper struct {
 	stream.Store
-	attach.Holder[logbatch.Appender]
+	batches
 }
+
+// batches has another name than Store, so that a type can embed both.
+type batches = logbatch.Store
 
 var errWrapped = errors.New("the wrapper was called")
 
@@ -79,7 +81,7 @@ func Results(t *testing.T, s stream.Store) (times int) {
 	cancel()
 	late, wrapped := batchAt(1)[2:3], batchAt(1)[2:3]
 	logbatch.Append(ended, s, late)
-	logbatch.Append(t.Context(), wrapper{s, s.(attach.Holder[logbatch.Appender])}, wrapped)
+	logbatch.Append(t.Context(), wrapper{s, s.(logbatch.Store)}, wrapped)
 	if !errors.Is(late[0].Err, context.Canceled) || !errors.Is(wrapped[0].Err, errWrapped) {
 		t.Errorf("with an ended context: %v; through a wrapper: %v", late[0].Err, wrapped[0].Err)
 	}

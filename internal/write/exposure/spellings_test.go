@@ -37,7 +37,7 @@ func TestOtherSpellingsMeanTheSameValue(t *testing.T) {
 	} {
 		var q exposure.Query
 		if c.isCheap {
-			*exposure.GuardInputsOf(&q.Definition) = []string{"a", "b"}
+			q.GuardInputs = []string{"a", "b"}
 		}
 		in := exposure.RowInput{JSON: []byte(c.input), Types: map[string]row.Type{"a": c.typ, "b": c.typ}}
 		if got := fmt.Sprintf("%s", q.OtherSpellings(in, actor, false)); got != c.want {

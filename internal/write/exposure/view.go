@@ -7,13 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
-	"github.com/tidewire/tidewire/internal/base/narrowing"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
-	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/write/inputs"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -33,6 +29,9 @@ type Query struct {
 	Definition query.Definition
 	// Policy is the query's own, or nil.
 	Policy live.Policy
+	// GuardInputs are the inputs that the guard reads. Nil means that nothing is known of the
+	// guard: it may read any input, and may wait for the database.
+	GuardInputs []string
 	// Ask asks the guard, if need be also about [Query.OtherSpellings].
 	Ask func(ctx context.Context, actor mutation.Actor, input RowInput) Verdict
 	// Entity finds a declared entity.
@@ -41,27 +40,20 @@ type Query struct {
 	Report func(error)
 }
 
-// AnyInput stands for all inputs in the list of [GuardInputsOf].
+// AnyInput stands for all inputs in [Query.GuardInputs].
 const AnyInput = "*"
 
-// GuardInputsOf returns the slot for the inputs that the guard of a query reads. Nil means that
-// nothing is known of the guard: it may read any input, and may wait for the database.
-func GuardInputsOf(def *query.Definition) *[]string { return &def.GuardInputs }
-
-// GuardIsPublicOf returns the slot that says whether the guard of a query admits everyone.
-func GuardIsPublicOf(def *query.Definition) *bool { return &def.GuardIsPublic }
-
 // GuardMayWait reports whether the guard must not be asked within a transaction.
-func (q *Query) GuardMayWait() bool { return *GuardInputsOf(&q.Definition) == nil }
+func (q *Query) GuardMayWait() bool { return q.GuardInputs == nil }
 
 // GuardReadsInputs reports whether the guard may depend on any input.
 func (q *Query) GuardReadsInputs() bool {
-	return q.GuardMayWait() || len(*GuardInputsOf(&q.Definition)) > 0
+	return q.GuardMayWait() || len(q.GuardInputs) > 0
 }
 
 // GuardReads reports whether the guard may depend on an input.
 func (q *Query) GuardReads(input string) bool {
-	read := *GuardInputsOf(&q.Definition)
+	read := q.GuardInputs
 	return read == nil || slices.Contains(read, AnyInput) || slices.Contains(read, input)
 }
 
@@ -119,32 +111,3 @@ type Need struct {
 	// AssumedSecrets are the columns, with their tables, that are secrets for lack of an entity.
 	AssumedSecrets []string
 }
-
-// Responder is what a declared write offers to Tidewire's other packages.
-type Responder struct {
-	// Respond makes an attempt at the write, and limits its answer or conflict to what the actor
-	// can query.
-	Respond func(ctx context.Context, shown *Columns, c *mutation.Call, attempt Attempt) (mutation.Answer, error)
-	// Returning has the stored columns by which RETURNING rows are filtered. Each has the name of
-	// its column in the result.
-	Returning func(ctx context.Context, shown *Columns) ([]sqltx.Column, error)
-	// Check fails if RETURNING or the count of a where would tell more than the queries do.
-	Check func(ctx context.Context, shown *Columns) error
-	// CheckLocks fails if the database would not let a prepared strict write lock its rows.
-	CheckLocks func(ctx context.Context) error
-	// Needs says what it takes to find the write's rows in each view that the caller wants.
-	Needs func(ctx context.Context, shown *Columns, wants func(*View) bool) []Need
-	// HiddenByPolicy names the columns whose declared values make the new row of an update fail
-	// PostgreSQL's policies for SELECT, as far as those are translated.
-	HiddenByPolicy func(ctx context.Context) []string
-	// Budget bounds the records of the write's lists, in bytes. Zero means the default.
-	Budget int
-	// Input is what the mutation declares of its input.
-	Input inputs.Rules
-}
-
-// ResponderOf returns the slot of a declared write.
-func ResponderOf(write attach.Holder[Responder]) *Responder { return attach.Of(write) }
-
-// NarrowedOf returns how the answer of a call has been limited. That is stored with the answer.
-func NarrowedOf(c *mutation.Call) *narrowing.State { return attach.Of(c) }

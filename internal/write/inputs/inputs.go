@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/tidewire/tidewire/internal/base/attach"
 )
 
 // Field declares one input of a mutation.
@@ -65,9 +63,6 @@ type Rule struct {
 // Rules are those of an input or of a list's items, in the order of their errors. They are not
 // changed after [Compile], and nil has none.
 type Rules []*Rule
-
-// RulesOf returns the rules that a write.Requirement applies before its condition.
-func RulesOf(holder attach.Holder[Rules]) *Rules { return attach.Of(holder) }
 
 // Find returns the rule of a name such as "title" or "lines.qty", or nil.
 func (rules Rules) Find(path string) *Rule {

@@ -4,16 +4,23 @@ import (
 	"context"
 
 	"github.com/tidewire/tidewire/internal/db/logbatch"
+	"github.com/tidewire/tidewire/stream"
 )
 
-type batchPoint = logbatch.Point
+var _ logbatch.Store = (*Store)(nil)
+
+// Self returns s. A node uses it to tell the store from a type that embeds it, whose own Append
+// it then calls in place of AppendBatch.
+func (s *Store) Self() stream.Store { return s }
 
 // batchEntries bounds the group of a batch. Each of its logs takes a lock in the server's shared
 // table, which has some thousand places for all sessions.
 const batchEntries = 1024
 
-// appendBatch stores entries in one transaction, as far as batchEntries and groupBytes allow.
-func (s *Store) appendBatch(ctx context.Context, entries []*logbatch.Entry) {
+// AppendBatch stores entries in one transaction, as far as batchEntries and groupBytes allow.
+//
+// A node calls it with entries that it has checked. Programs call Append.
+func (s *Store) AppendBatch(ctx context.Context, entries []*logbatch.Entry) {
 	all := make([]*pending, len(entries))
 	for i, e := range entries {
 		all[i] = &pending{ctx: ctx, name: e.Name, data: e.Data, opts: e.Options, done: make(chan struct{})}

@@ -17,7 +17,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/dburl"
-	"github.com/tidewire/tidewire/internal/db/logbatch"
 	"github.com/tidewire/tidewire/storage/postgres/internal/connpool"
 	"github.com/tidewire/tidewire/stream"
 )
@@ -64,9 +63,6 @@ var ErrConfig = errors.New("pglog: configuration")
 // Store keeps logs in PostgreSQL. It implements [stream.Store]. Its methods may be used
 // concurrently, while [Store.Run] runs.
 type Store struct {
-	//lint:ignore U1000 logbatch.AppenderOf reaches it.
-	batchPoint
-
 	opts  Options
 	log   *slog.Logger
 	conns *connections
@@ -146,7 +142,6 @@ func New(o Options) (*Store, error) {
 		return nil, err
 	}
 	s.reads = connpool.NewLimit(min(o.Reads, s.conns.size-1))
-	*logbatch.AppenderOf(s) = logbatch.Appender{Store: s, Append: s.appendBatch, List: logbatch.Paged(s.namesBetween)}
 	s.tails.Store, s.tails.Rewound = s, s.renewEpochs
 	return s, nil
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/node/keyreuse"
-	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/object"
@@ -92,8 +91,7 @@ func TestRecordsDoNotEvictEachOtherFromMemory(t *testing.T) {
 // recordsBeside returns the store with the records of the objects in a store.
 func recordsBeside(store stream.Store) stream.Store {
 	if memory, ok := store.(*stream.Memory); ok {
-		annex, _ := logs.AnnexesOf(memory).Load("object")
-		return annex.(stream.Store)
+		return memory.Annex("object", stream.MemoryOptions{})
 	}
 	return store
 }
@@ -199,5 +197,5 @@ func TestGenerationLastsAsLongAsItsRow(t *testing.T) {
 // sweep removes the records that a sweep would remove after some time.
 func (n *node) sweep(after time.Duration) {
 	n.t.Helper()
-	check(n.t, rowguard.LinkOf(n.Node).Guards.Follower.(*keyreuse.Ledger).Sweep(n.t.Context(), time.Now().Add(after)))
+	check(n.t, n.RowGuards().Follower.(*keyreuse.Ledger).Sweep(n.t.Context(), time.Now().Add(after)))
 }

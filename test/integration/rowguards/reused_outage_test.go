@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	tidewire "github.com/tidewire/tidewire/internal/node"
-	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
@@ -15,12 +14,12 @@ func (n *node) loseFeed(db *app.Database) (resume func()) {
 	testenv.Slow(n.t)
 	resume = n.feed.stall()
 	db.Exec("UPDATE projects SET name = 'stalls the feed' WHERE id = 8")
-	testenv.Eventually(n.t, "the outage", rowguard.LinkOf(n.Node).Guards.WithoutFeed)
+	testenv.Eventually(n.t, "the outage", n.RowGuards().WithoutFeed)
 	return resume
 }
 
 func (n *node) awaitFeed() {
-	testenv.Eventually(n.t, "the feed", func() bool { return !rowguard.LinkOf(n.Node).Guards.WithoutFeed() })
+	testenv.Eventually(n.t, "the feed", func() bool { return !n.RowGuards().WithoutFeed() })
 }
 
 func TestOnlyASignOfAReuseKeepsDataWaitingWhileTheFeedIsDown(t *testing.T) {

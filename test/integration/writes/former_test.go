@@ -56,7 +56,7 @@ func TestOpenWriteNeverWaitsForASecondConnection(t *testing.T) {
 	// With a context that has ended, the gate gives only places that are free.
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	gate := sqlinfo.AttachedOf(w.db).Gate
+	gate := sqlinfo.GateOf(w.db)
 	var taken []lanes.Place
 	for {
 		place, err := gate.Enter(ended, lanes.Read, lanes.Work{Access: true})

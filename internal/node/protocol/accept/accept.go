@@ -21,7 +21,6 @@ import (
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/internal/node/clients/sessions"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/node/session"
@@ -31,7 +30,7 @@ import (
 // Config is what an [Acceptor] needs. All of it is required.
 type Config struct {
 	Door      *access.Door
-	Sessions  *sessions.Holder
+	Sessions  *session.Holder
 	Documents *documents.Service
 	Admin     *admin.API
 	Problems  *rest.Problems

@@ -21,7 +21,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/base/attach"
 	"github.com/tidewire/tidewire/internal/base/ratelog"
 	"github.com/tidewire/tidewire/internal/db/outbox"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
@@ -48,9 +47,6 @@ type Service struct {
 func New(db outbox.Database, receiver *webhooks.Service, log *slog.Logger) *Service {
 	return &Service{db: db, webhooks: receiver, warnings: ratelog.New(log), wake: make(chan struct{}, 1)}
 }
-
-// ServiceOf returns the service in the configuration of a node's mutations.
-func ServiceOf(holder attach.Holder[*Service]) **Service { return attach.Of(holder) }
 
 // Check returns an error if a mutation cannot have these webhooks. It continues a sentence that
 // begins with the name of the setting. s may be nil.

@@ -1,6 +1,4 @@
-// Package sessions adapts a [session.Server] to [clients.Holder]. The server is public, and would
-// have to keep every method that it gained for this.
-package sessions
+package session
 
 import (
 	"cmp"
@@ -12,13 +10,13 @@ import (
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
-	"github.com/tidewire/tidewire/internal/node/session"
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Holder holds the clients of channels and live queries, in any protocol.
+// Holder is the [clients.Holder] of the clients of channels and live queries, in any protocol. It
+// covers the sessions of a [Server], and the clients that are still being admitted.
 type Holder struct {
-	*session.Server
+	*Server
 	Arrivals *clients.Arrivals
 	// ProtocolOf names the protocol of a connection.
 	ProtocolOf func(*hub.Conn) string
@@ -56,7 +54,7 @@ func (h *Holder) List(f clients.Filter) (found []clients.Connection) {
 		if !f.Covers(c.ID()) || !oldest.Admits(c) {
 			return
 		}
-		if s, ok := c.Handler().(*session.Session); ok && (f.Actor == "" || s.Actor().ID == f.Actor) {
+		if s, ok := c.Handler().(*Session); ok && (f.Actor == "" || s.Actor().ID == f.Actor) {
 			oldest.Add(c)
 		}
 	}
@@ -66,13 +64,13 @@ func (h *Holder) List(f clients.Filter) (found []clients.Connection) {
 		h.Hub.Each(visit)
 	}
 	for _, c := range oldest.Sorted() {
-		found = append(found, h.Describe(c.Handler().(*session.Session), f.Subscriptions))
+		found = append(found, h.Describe(c.Handler().(*Session), f.Subscriptions))
 	}
 	return found
 }
 
 // Describe describes a session with some of its subscriptions.
-func (h *Holder) Describe(s *session.Session, subscriptions int) clients.Connection {
+func (h *Holder) Describe(s *Session, subscriptions int) clients.Connection {
 	conn, actor := s.Conn(), s.Actor()
 	c := clients.Connection{
 		Serial: conn.ID(), Actor: actor, Backend: access.Trusted(actor), Protocol: h.ProtocolOf(conn),
