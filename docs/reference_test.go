@@ -66,8 +66,8 @@ func TestEveryFindingIsDocumented(t *testing.T) {
 	t.Parallel()
 	var sources []string
 	for name, text := range files(t, repository, ".go") {
-		reports := strings.Contains(text, `/internal/finding"`) || strings.Contains(name, "/internal/checks/")
-		isCommand := strings.Contains(text, "package main\n") // It only prints findings.
+		reports := strings.Contains(text, `/internal/base/finding"`) || strings.HasPrefix(name, "internal/doctor/checks/")
+		isCommand := strings.HasPrefix(name, "internal/cli/") // It only prints findings.
 		if reports && !isCommand && !strings.HasSuffix(name, "_test.go") {
 			sources = append(sources, name)
 		}

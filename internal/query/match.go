@@ -56,8 +56,6 @@ type boundTest struct {
 	op    op
 	exact bool
 	bare  bool // as in node
-	// byLocale marks a contains of ASCII text that is inexact only because a locale folds the case.
-	byLocale bool
 	collate  row.Collation
 	folding  row.Folding // as in node
 	null     bool        // the list has a NULL
@@ -70,10 +68,12 @@ type boundTest struct {
 	clock    *clockTest
 }
 
-// likeTest is the pattern of a LIKE.
+// likeTest has what only a LIKE needs, so that a [bound] stays within 128 bytes.
 type likeTest struct {
 	*like.Pattern
 	caseless *like.Pattern // of a collated LIKE: the same pattern, but in any case
+	// byLocale marks a contains of ASCII text that is inexact only because a locale folds the case.
+	byLocale bool
 }
 
 // Bind gives a query its parameters. If the predicate cannot use the input, the error wraps
@@ -210,7 +210,7 @@ func (in values) bind(n *node) (b *bound, err error) {
 			return nil, fmt.Errorf("%w: parameter %s: %w", ErrInput, n.arg.param, err)
 		}
 		b.like.Cut = n.dynamic
-		b.byLocale = n.byLocale && n.arg.substring && row.FoldsCase.Knows(b.value.Text())
+		b.like.byLocale = n.byLocale && n.arg.substring && row.FoldsCase.Knows(b.value.Text())
 		if n.folding != row.FoldsNothing {
 			b.like.caseless, err = like.Compile(b.value.Text(), n.escape, true)
 		}
@@ -293,7 +293,7 @@ func (b *bound) eval(r row.Row) Truth {
 		return b.known
 	}
 	if !b.exact && b.folding == row.FoldsNothing {
-		return truth(!b.byLocale || b.containsInASCII(r[b.col]) != False)
+		return truth(b.like == nil || !b.like.byLocale || b.containsInASCII(r[b.col]) != False)
 	}
 	if !b.exact && b.isUndecided(r) {
 		return True

@@ -149,7 +149,7 @@ func (e *evaluation) holds(b *bound) Truth {
 		return True - e.exists(b, 0)
 	case b.clock != nil:
 		return truth(b.clock.holds(e.terms[b.col], e.now()) == True)
-	case b.byLocale:
+	case b.like != nil && b.like.byLocale:
 		return b.containsInASCII(e.terms[b.col])
 	case b.folding != row.FoldsNothing:
 		if b.isUndecided(e.terms) {
