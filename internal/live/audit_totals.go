@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/live/window"
 )
 
 // Totals are audited by a control: a second, hidden entry with the same query and input. It is read
@@ -176,10 +178,10 @@ func (en *Entry) hasIdleTotalsLocked() bool {
 
 // sameTotals reports whether two windows can both be right. Those with a limit may keep different
 // groups behind the ones that they show.
-func sameTotals(a, b *window) bool {
-	sameGroup := func(x, y slot) bool { return x.img.key == y.img.key }
-	grouped := len(a.q.Aggregation().Plan.GroupBy) > 0 // Otherwise the values are the key.
-	if grouped && !slices.EqualFunc(a.slots[:a.shown()], b.slots[:b.shown()], sameGroup) {
+func sameTotals(a, b *entryWindow) bool {
+	sameGroup := func(x, y window.Slot) bool { return x.Image.Key == y.Image.Key }
+	grouped := len(a.Query.Aggregation().Plan.GroupBy) > 0 // Otherwise the values are the key.
+	if grouped && !slices.EqualFunc(a.Slots[:a.Shown()], b.Slots[:b.Shown()], sameGroup) {
 		return false
 	}
 	return a.totals.Agree(b.totals.Totals, !a.totals.partial && !b.totals.partial)

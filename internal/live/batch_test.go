@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/storage/postgres"
@@ -214,10 +215,10 @@ func TestARestartReadsEachQueryOnce(t *testing.T) {
 			t.Errorf("%v\ntogether %s\nalone    %s", a, g, w)
 		}
 		x, y := got[i].win, want[i].win
-		if len(x.slots) != len(y.slots) || x.complete != y.complete || !slices.Equal(x.boundary, y.boundary) {
-			t.Errorf("%v: %d rows to %v, complete %v; alone %d to %v, %v", a, len(x.slots), x.boundary, x.complete, len(y.slots), y.boundary, y.complete)
+		if len(x.Slots) != len(y.Slots) || x.Complete != y.Complete || !slices.Equal(x.Boundary, y.Boundary) {
+			t.Errorf("%v: %d rows to %v, complete %v; alone %d to %v, %v", a, len(x.Slots), x.Boundary, x.Complete, len(y.Slots), y.Boundary, y.Complete)
 		}
-		rows += len(x.slots)
+		rows += len(x.Slots)
 		got[i].Release()
 		want[i].Release()
 	}
@@ -247,8 +248,8 @@ func TestOneEntryDoesNotFailTheOthers(t *testing.T) {
 			}
 		case err != nil:
 			t.Fatalf("%v: %v", asks[i], err)
-		case len(entries[i].win.slots) != 1:
-			t.Errorf("%v: %d rows", asks[i], len(entries[i].win.slots))
+		case len(entries[i].win.Slots) != 1:
+			t.Errorf("%v: %d rows", asks[i], len(entries[i].win.Slots))
 		default:
 			entries[i].Release()
 		}
@@ -277,7 +278,7 @@ func TestOneResultTooLargeDoesNotFailTheOthers(t *testing.T) {
 			if !errors.Is(err, ErrRows) {
 				t.Errorf("%d rows: %v", i, err)
 			}
-		case err != nil || len(entries[i].win.slots) != i:
+		case err != nil || len(entries[i].win.Slots) != i:
 			t.Errorf("%d rows: %v", i, err)
 		default:
 			entries[i].Release()
@@ -300,8 +301,8 @@ func TestALargeResultIsNotKeptWhileItIsRead(t *testing.T) {
 	tp := &template{def: all}
 	rd := newReading(&Entry{e: e, ident: ident{t: tp}, plan: &plan{t: tp, q: q}})
 	for i := range int64(100) {
-		rd.add(newImage(q, item(i, 0, 0, "t")))
-		if len(rd.res.images)*imageSize > 4000 {
+		rd.add(window.NewImage(q, item(i, 0, 0, "t")))
+		if len(rd.res.images)*window.ImageSize > 4000 {
 			t.Fatalf("%d rows are kept", len(rd.res.images))
 		}
 	}
@@ -339,8 +340,8 @@ func TestActorsOfOneQueryShareARead(t *testing.T) {
 		if errs[i] != nil {
 			t.Fatal(errs[i])
 		}
-		if first := en.win.slots[0].img.row[0].Int(); first != int64(max(1, i*3)) || en.win.shown() != 3 || len(en.win.slots) != 19 {
-			t.Errorf("actor %d: %d rows from %d", i, len(en.win.slots), first)
+		if first := en.win.Slots[0].Image.Row[0].Int(); first != int64(max(1, i*3)) || en.win.Shown() != 3 || len(en.win.Slots) != 19 {
+			t.Errorf("actor %d: %d rows from %d", i, len(en.win.Slots), first)
 		}
 		en.Release()
 	}
@@ -370,7 +371,7 @@ func TestAPolicyThatHidesMostRowsIsReadPastThem(t *testing.T) {
 		t.Fatal(errs[0])
 	}
 	for i, want := range []int64{100, 200, 300, 400, 500} {
-		if got := entries[0].win.slots[i].img.row[0].Int(); got != want {
+		if got := entries[0].win.Slots[i].Image.Row[0].Int(); got != want {
 			t.Errorf("row %d is %d, want %d", i, got, want)
 		}
 	}

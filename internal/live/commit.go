@@ -7,6 +7,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/held"
 	"github.com/tidewire/tidewire/internal/live/route"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -172,7 +173,7 @@ type matcher struct {
 	op         feed.Op
 	old, now   row.Row
 	key        row.Value
-	gone       *image
+	gone       *window.Image
 	seq        uint64
 	touched    []*Entry
 	candidates uint64
@@ -244,19 +245,19 @@ func (m *matcher) consider(en *Entry, v route.Verdict) {
 		m.touch(en, hit{kind: kind, unmoved: p.unmoved, inserted: m.op == feed.Insert, img: m.image(p)})
 	case v == route.Left, m.old != nil && (!p.oldComplete || en.mayMatch(m.old)):
 		if m.gone == nil {
-			m.gone = &image{key: m.key, row: m.now}
+			m.gone = &window.Image{Key: m.key, Row: m.now}
 		}
 		m.touch(en, hit{kind: hitGone, img: m.gone})
 	}
 }
 
 // image returns the new row as a plan shows it, with only the columns that the plan reads.
-func (m *matcher) image(p *plan) *image {
+func (m *matcher) image(p *plan) *window.Image {
 	s := p.shape
 	if s.seq != m.seq {
 		kept := held.Row(m.now, p.reads)
 		s.seq = m.seq
-		s.img = imageOf(kept, m.t.def.KeyOf(kept), s.projection)
+		s.img = window.ImageOf(kept, m.t.def.KeyOf(kept), s.projection)
 	}
 	return s.img
 }

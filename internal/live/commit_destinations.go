@@ -16,7 +16,7 @@ func (d *dependents) originsLocked(e *Engine, touched []*Entry) (origins []*Entr
 	if commitHooks(e) == nil || !d.isChoosingLocked() {
 		return nil
 	}
-	isMove := func(h hit) bool { return h.kind == hitGone && h.img.row != nil || h.kind == hitRemoved }
+	isMove := func(h hit) bool { return h.kind == hitGone && h.img.Row != nil || h.kind == hitRemoved }
 	for _, en := range touched {
 		if isMove(en.hit) || slices.ContainsFunc(en.more, isMove) {
 			origins = append(origins, en)

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/window"
 )
 
 // holders indexes a table's entries by the keys of their rows. It routes changes whose old row has
@@ -24,7 +25,7 @@ type holders struct {
 type heldRow struct {
 	few    []*Entry
 	many   map[*Entry]int32 // those beyond fewHolders
-	images []*image         // of the version seen last: one for each projection, and one with includes
+	images []*window.Image  // of the version seen last: one for each projection, and one with includes
 }
 
 const fewHolders = 32
@@ -50,20 +51,20 @@ func (h *holders) addLocked(en *Entry, key row.Value) *heldRow {
 }
 
 // add makes en a holder of a row, and returns the shared image that equals img.
-func (h *holders) add(en *Entry, img *image) *image {
+func (h *holders) add(en *Entry, img *window.Image) *window.Image {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	r := h.addLocked(en, img.key)
+	r := h.addLocked(en, img.Key)
 	if slices.Contains(r.images, img) {
 		return img
 	}
-	r.images = slices.DeleteFunc(r.images, func(other *image) bool { return contradicts(other.row, img.row) })
+	r.images = slices.DeleteFunc(r.images, func(other *window.Image) bool { return contradicts(other.Row, img.Row) })
 	for i, other := range r.images {
-		if other.projection != img.projection {
+		if other.Projection != img.Projection {
 			continue
 		}
-		otherIncludes := img.projection == nil && !bytes.Equal(other.json, img.json) // They depend on the actor.
-		if otherIncludes || !slices.Equal(other.row, img.row) {
+		otherIncludes := img.Projection == nil && !bytes.Equal(other.Object(), img.Object()) // They depend on the actor.
+		if otherIncludes || !slices.Equal(other.Row, img.Row) {
 			r.images[i] = img
 		}
 		return r.images[i]
@@ -80,20 +81,20 @@ func contradicts(a, b row.Row) bool {
 
 // image returns the shared image of a row, or else a new one. Sharing while rows arrive keeps a
 // batch of reads from having all of its copies in memory at once.
-func (h *holders) image(r row.Row, key row.Value, p *row.Projection) *image {
+func (h *holders) image(r row.Row, key row.Value, p *row.Projection) *window.Image {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if held := h.rows[key]; held != nil {
 		for _, img := range held.images {
-			if !slices.Equal(img.row, r) {
+			if !slices.Equal(img.Row, r) {
 				continue
 			}
-			if r, key = img.row, img.key; img.projection == p {
+			if r, key = img.Row, img.Key; img.Projection == p {
 				return img
 			}
 		}
 	}
-	return imageOf(r, key, p)
+	return window.ImageOf(r, key, p)
 }
 
 // remove undoes one add.
@@ -166,7 +167,7 @@ func (h *holders) readers() []*Entry {
 func (en *Entry) releaseJobs(jobs ...job) {
 	release := func(h hit) {
 		if h.mayAdd() {
-			en.holders.remove(en, h.img.key)
+			en.holders.remove(en, h.img.Key)
 		}
 	}
 	for i := range jobs {
@@ -177,27 +178,9 @@ func (en *Entry) releaseJobs(jobs ...job) {
 	}
 }
 
-// hold registers a row that enters the window, and returns the image to keep.
-func (w *window) hold(img *image) *image {
-	if w.owner == nil {
-		return img
-	}
-	return w.owner.holders.add(w.owner, img)
-}
+// keyHolder is an entry as the [window.Holder] of its window.
+type keyHolder Entry
 
-func (w *window) release(key row.Value) {
-	if w.owner != nil {
-		w.owner.holders.remove(w.owner, key)
-	}
-}
+func (h *keyHolder) Hold(img *window.Image) *window.Image { return h.holders.add((*Entry)(h), img) }
 
-// disown releases the keys of a window that is no longer maintained. w may be nil.
-func (w *window) disown() {
-	if w == nil || w.owner == nil {
-		return
-	}
-	for _, s := range w.slots {
-		w.release(s.img.key)
-	}
-	w.owner = nil
-}
+func (h *keyHolder) Release(key row.Value) { h.holders.remove((*Entry)(h), key) }

@@ -7,6 +7,8 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/choice"
 	"github.com/tidewire/tidewire/internal/live/nest"
+	"github.com/tidewire/tidewire/internal/live/ties"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -30,15 +32,15 @@ type hit struct {
 	unmoved  bool // the change cannot bring the row into the window
 	inserted bool // the change is an insert
 	search   searchVerdict
-	img      *image       // for hitGone, the key with the new row, which is nil after a delete
-	includes *nest.Update // of hitIncludes
-	*rareHit              // nil unless the kind has one of its fields
+	img      *window.Image // for hitGone, the key with the new row, which is nil after a delete
+	includes *nest.Update  // of hitIncludes
+	*rareHit               // nil unless the kind has one of its fields
 }
 
 // rareHit has the parts of a hit that few kinds need. Each entry has room for two hits.
 type rareHit struct {
 	refill *refill        // of hitRefill and hitCut
-	tied   *tiedValues    // of hitTied and hitRelated
+	tied   *ties.Values   // of hitTied and hitRelated
 	answer *choice.Answer // of hitCounted
 }
 
@@ -67,16 +69,16 @@ const (
 
 // touches appends what a transaction does to the rows of a window, once for each key. missing
 // says why rows were left out.
-func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ []touch, missing gaps) {
+func (en *Entry) touches(out []window.Touch, w *entryWindow, j job, bound *query.Bound) (_ []window.Touch, missing gaps) {
 	var places map[row.Value]int // the place in out by key, once out is long
 	at := func(key row.Value) int {
 		if len(out) < 8 {
-			return slices.IndexFunc(out, func(t touch) bool { return t.key == key })
+			return slices.IndexFunc(out, func(t window.Touch) bool { return t.Key == key })
 		}
 		if places == nil {
 			places = make(map[row.Value]int, len(j.more))
 			for i := range out {
-				places[out[i].key] = i
+				places[out[i].Key] = i
 			}
 		}
 		if i, ok := places[key]; ok {
@@ -84,22 +86,22 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 		}
 		return -1
 	}
-	set := func(key row.Value, img *image) {
+	set := func(key row.Value, img *window.Image) {
 		if i := at(key); i >= 0 {
-			out[i].img = img
+			out[i].Image = img
 			return
 		}
 		if places != nil {
 			places[key] = len(out)
 		}
-		out = append(out, touch{key, img})
+		out = append(out, window.Touch{Key: key, Image: img})
 	}
 	take := func(h hit) {
-		if h.unmoved && w.get(h.img.key) == nil && at(h.img.key) < 0 {
+		if h.unmoved && w.Get(h.img.Key) == nil && at(h.img.Key) < 0 {
 			return
 		}
 		if h.search == searchFails {
-			set(h.img.key, nil)
+			set(h.img.Key, nil)
 			return
 		}
 		switch h.kind {
@@ -110,45 +112,45 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 			return
 		case hitClear:
 			for i := range out {
-				out[i].img = nil
+				out[i].Image = nil
 			}
-			for i := range w.slots {
-				set(w.slots[i].img.key, nil)
+			for i := range w.Slots {
+				set(w.Slots[i].Image.Key, nil)
 			}
 			return
 		case hitGone:
-			set(h.img.key, nil)
+			set(h.img.Key, nil)
 			return
 		case hitPartial:
-			key, held := h.img.key, w.get(h.img.key)
+			key, held := h.img.Key, w.Get(h.img.Key)
 			if i := at(key); i >= 0 {
-				held = out[i].img
+				held = out[i].Image
 			}
-			if w.behind(h.img.row) {
+			if w.Behind(h.img.Row) {
 				set(key, nil)
 				return
 			}
-			h.img = fill(w.q, en.ident.t.reads(w.q), h.img, held)
+			h.img = fill(w.Query, en.ident.t.reads(w.Query), h.img, held)
 			if h.img == nil {
 				missing |= gapCells
 				return
 			}
-			if bound.Match(h.img.row) != query.True {
+			if bound.Match(h.img.Row) != query.True {
 				set(key, nil)
 				return
 			}
 		}
 		if w.sets != nil && w.denies(h.img) {
-			set(h.img.key, nil)
+			set(h.img.Key, nil)
 			return
 		}
-		switch visible, err := en.allows(w.q.Table, h.img.row); {
+		switch visible, err := en.allows(w.Query.Table, h.img.Row); {
 		case err != nil:
 			missing |= gapPolicy // the row stays as it was
 		case visible:
-			set(h.img.key, h.img)
+			set(h.img.Key, h.img)
 		default:
-			set(h.img.key, nil)
+			set(h.img.Key, nil)
 		}
 	}
 	take(j.hit)
@@ -160,18 +162,18 @@ func (en *Entry) touches(out []touch, w *window, j job, bound *query.Bound) (_ [
 
 // fill completes a row with the cells of the row that the entry holds. It returns nil if cells are
 // still missing. An absent TOAST value is unchanged, but an absent generated column is unknown.
-func fill(q *query.Query, reads row.Mask, img, held *image) *image {
+func fill(q *query.Query, reads row.Mask, img, held *window.Image) *window.Image {
 	if held == nil {
 		return nil
 	}
-	r := append(row.Row(nil), img.row...)
+	r := append(row.Row(nil), img.Row...)
 	for i := range r {
 		if r[i].Kind() == row.Absent && !q.Table.Columns[i].Computed {
-			r[i] = held.row[i]
+			r[i] = held.Row[i]
 		}
 	}
 	if !r.Complete(reads) {
 		return nil
 	}
-	return imageOf(r, img.key, img.projection)
+	return window.ImageOf(r, img.Key, img.Projection)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/live/held"
 	"github.com/tidewire/tidewire/internal/live/layout"
 	"github.com/tidewire/tidewire/internal/live/route"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -72,7 +73,7 @@ type shape struct {
 	columns    []int
 	projection *row.Projection
 	seq        uint64
-	img        *image
+	img        *window.Image
 }
 
 func newPlan(tp *template, t *table, q *query.Query) *plan {
@@ -97,7 +98,7 @@ func (t *table) shareShapeLocked(p *plan) {
 
 // imageOfRead returns the image of a row that a statement has returned, without the columns that
 // the plan does not read. A derived row stays whole, because revocations compare its groups.
-func (p *plan) imageOfRead(r row.Row) *image {
+func (p *plan) imageOfRead(r row.Row) *window.Image {
 	if !p.q.Definition.Derived() {
 		r = held.ReadRow(r, p.reads)
 	}

@@ -1,6 +1,10 @@
 package live
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/tidewire/tidewire/internal/live/window"
+)
 
 // workers is the queue from which the workers take entries with transactions to apply, and groups
 // that are settled.
@@ -54,7 +58,7 @@ func (w *workers) close() {
 
 // run is one worker.
 func (w *workers) run() {
-	scratch := make([]touch, 0, 4)
+	scratch := make([]window.Touch, 0, 4)
 	for {
 		w.mu.Lock()
 		for w.queue.len() == 0 && len(w.settled) == 0 && !w.closed {

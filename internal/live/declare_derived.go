@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -90,8 +91,8 @@ func (rd *reading) numberEqualRows() {
 	seen := make(map[row.Value]bool, len(rd.res.images))
 	repeats := map[row.Value]int{}
 	for i, img := range rd.res.images {
-		if !seen[img.key] {
-			seen[img.key] = true
+		if !seen[img.Key] {
+			seen[img.Key] = true
 			continue
 		}
 		if len(def.Key) > 0 {
@@ -99,22 +100,22 @@ func (rd *reading) numberEqualRows() {
 			rd.err = fmt.Errorf("%w: %s: the key (%s) is not unique", ErrRefused, def.Name, key)
 			return
 		}
-		repeats[img.key]++
-		key := row.OpaqueValue(fmt.Sprintf("%d %#v", repeats[img.key], img.key))
-		repeat := imageOf(img.row, key, img.projection)
-		repeat.isRepeat = true
+		repeats[img.Key]++
+		key := row.OpaqueValue(fmt.Sprintf("%d %#v", repeats[img.Key], img.Key))
+		repeat := window.ImageOf(img.Row, key, img.Projection)
+		repeat.IsRepeat = true
 		rd.res.images[i] = repeat
 	}
 }
 
 // involvesEqualRows reports whether a window has equal rows, or had them before some ops. Clients
 // find a row by its values then, so a patch could not say which of those rows it means.
-func (w *window) involvesEqualRows(ops []op) bool {
-	if w.q.Definition.SQL == "" {
+func (w *entryWindow) involvesEqualRows(ops []window.Op) bool {
+	if w.Query.Definition.SQL == "" {
 		return false
 	}
-	return slices.ContainsFunc(w.slots, func(s slot) bool { return s.img.isRepeat }) ||
-		slices.ContainsFunc(ops, func(o op) bool { return o.old != nil && o.old.isRepeat })
+	return slices.ContainsFunc(w.Slots, func(s window.Slot) bool { return s.Image.IsRepeat }) ||
+		slices.ContainsFunc(ops, func(o window.Op) bool { return o.Old != nil && o.Old.IsRepeat })
 }
 
 // failsOnData reports whether a read failed on its rows, as by a cast or a division by zero. Such a

@@ -1,12 +1,12 @@
 package live
 
 import (
-	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -58,13 +58,6 @@ func (r *recent) add(tx *feed.Tx, op feed.Op, old, now row.Row, most int) {
 	}
 }
 
-func (w *window) clone() *window {
-	c := *w
-	c.owner = nil
-	c.slots, c.byKey = slices.Clone(w.slots), maps.Clone(w.byKey)
-	return &c
-}
-
 // Delta returns a frame that leads from earlier rows to the entry's current version. The earlier
 // rows are given by their checksum, as frames carry it in sum. Any engine over the same database
 // may have made them, so a subscriber can come from another node with its rows.
@@ -90,7 +83,7 @@ func (en *Entry) Delta(sum string) (f Frame, ok bool) {
 	defer en.snapMu.Unlock()
 	en.logMu.Lock()
 	version, win := en.version, en.win
-	if win == nil || bound.Query != win.q || !reversible || !win.q.OrderShown() {
+	if win == nil || bound.Query != win.Query || !reversible || !win.Query.OrderShown() {
 		en.logMu.Unlock()
 		return f, false
 	}
@@ -102,14 +95,14 @@ func (en *Entry) Delta(sum string) (f Frame, ok bool) {
 		en.logMu.Unlock()
 		return f, false
 	}
-	now, then := win.clone(), win.clone()
+	now, then := win.Clone(), win.Clone()
 	en.logMu.Unlock()
 	t.mu.Lock()
 	// These may include changes that the window has not applied yet. Undoing them changes nothing.
 	changes := t.recent.changes
 	t.mu.Unlock()
 	reached := map[uint64]struct{}{}
-	if !en.leadBack(then, bound, changes, from, reached) {
+	if !en.leadBack(&then, bound, changes, from, reached) {
 		en.logMu.Lock()
 		defer en.logMu.Unlock()
 		if en.version == version {
@@ -117,7 +110,7 @@ func (en *Entry) Delta(sum string) (f Frame, ok bool) {
 		}
 		return f, false
 	}
-	payload := appendPatch(nil, en.id, version, now.q.Table, then.succeed(now), now.sum)
+	payload := window.AppendPatch(nil, en.id, version, now.Query.Table, then.Succeed(&now), now.Sum)
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
 	if en.version == version && !en.dead.Load() && en.e.retained.Load()+int64(len(payload)) <= int64(en.e.opts.RetainBytes) {
@@ -135,11 +128,11 @@ func (en *Entry) UnchangedRows(sum string) (sums []uint32) {
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
 	win := en.win
-	if win == nil || string(appendSum(nil, win.sum)) != sum || !win.q.OrderShown() {
+	if win == nil || string(window.AppendSum(nil, win.Sum)) != sum || !win.Query.OrderShown() {
 		return nil
 	}
-	for _, s := range win.slots[:win.shown()] {
-		sums = append(sums, uint32(s.img.checksum()))
+	for _, s := range win.Slots[:win.Shown()] {
+		sums = append(sums, uint32(s.Image.Checksum()))
 	}
 	return sums
 }
@@ -159,27 +152,27 @@ func (en *Entry) knowSumLocked(sum uint64) {
 
 // leadBack undoes transactions in a window until its rows have the checksum. It gives up when a
 // snapshot is less work. It notes the checksums on the way.
-func (en *Entry) leadBack(w *window, bound *query.Bound, changes []past, sum uint64, reached map[uint64]struct{}) bool {
-	reads, budget := en.ident.t.reads(w.q), 16+2*w.shown()
-	for w.sum != sum {
-		reached[w.sum] = struct{}{}
+func (en *Entry) leadBack(w *window.Window, bound *query.Bound, changes []past, sum uint64, reached map[uint64]struct{}) bool {
+	reads, budget := en.ident.t.reads(w.Query), 16+2*w.Shown()
+	for w.Sum != sum {
+		reached[w.Sum] = struct{}{}
 		if len(changes) == 0 || budget < 0 {
 			return false
 		}
 		tx := changes[len(changes)-1].tx
-		undone := map[row.Value]*image{}
+		undone := map[row.Value]*window.Image{}
 		for len(changes) > 0 && changes[len(changes)-1].tx == tx {
 			c := changes[len(changes)-1]
 			changes = changes[:len(changes)-1]
 			if c.now != nil {
-				undone[w.q.Table.KeyOf(c.now)] = nil
+				undone[w.Query.Table.KeyOf(c.now)] = nil
 			}
 			if c.old == nil {
 				continue
 			}
-			img := newImage(w.q, c.old)
-			undone[img.key] = nil
-			if !c.old.Complete(w.q.Filter) {
+			img := window.NewImage(w.Query, c.old)
+			undone[img.Key] = nil
+			if !c.old.Complete(w.Query.Filter) {
 				return false
 			}
 			if bound.Match(c.old) != query.True {
@@ -188,22 +181,22 @@ func (en *Entry) leadBack(w *window, bound *query.Bound, changes []past, sum uin
 			if !c.old.Complete(reads) {
 				return false
 			}
-			visible, err := en.allows(w.q.Table, c.old)
+			visible, err := en.allows(w.Query.Table, c.old)
 			if err != nil {
 				return false
 			}
 			if visible {
-				undone[img.key] = img
+				undone[img.Key] = img
 			}
 		}
-		var touches []touch
+		var touches []window.Touch
 		for key, img := range undone {
-			if img != nil || w.get(key) != nil {
-				touches = append(touches, touch{key, img})
+			if img != nil || w.Get(key) != nil {
+				touches = append(touches, window.Touch{Key: key, Image: img})
 			}
 		}
 		budget -= len(touches)
-		if w.apply(touches, nil); w.short() {
+		if w.Apply(touches, nil); w.Short() {
 			return false
 		}
 	}
@@ -212,10 +205,10 @@ func (en *Entry) leadBack(w *window, bound *query.Bound, changes []past, sum uin
 
 // changeBytes estimates the memory of both versions of a row.
 func changeBytes(old, now row.Row) int {
-	total := 2 * cellSize
+	total := 2 * window.CellSize
 	for _, version := range [...]row.Row{old, now} {
 		for i := range version {
-			total += cellSize + len(version[i].Text())
+			total += window.CellSize + len(version[i].Text())
 		}
 	}
 	return total

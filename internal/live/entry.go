@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/live/gate"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/live/route"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -96,7 +97,7 @@ type result struct {
 	plan     *plan
 	strategy strategy
 	fence    feed.Fence
-	images   []*image
+	images   []*window.Image
 	complete bool
 	denied   bool // a policy has raised an error for the actor
 	boundary row.Row
@@ -184,7 +185,7 @@ func (en *Entry) enqueue(j job) (waits, idle bool) {
 
 // work applies what is in the entry's queue, up to 64 steps. It reports whether there is more to
 // do. scratch is the worker's memory for the touches of one job.
-func (en *Entry) work(scratch []touch) (more bool) {
+func (en *Entry) work(scratch []window.Touch) (more bool) {
 	for range 64 {
 		en.mu.Lock()
 		due := en.late.takeAlarmLocked()
@@ -269,7 +270,7 @@ func (en *Entry) takeLocked() job {
 
 // apply applies a transaction to the window, and publishes what changed. With another outcome than
 // outcomeApply it has changed nothing.
-func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch) outcome {
+func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []window.Touch) outcome {
 	touches, missing := en.touches(scratch[:0], en.win, j, bound)
 	touches, needs := kind.decide(en, en.win, j, touches, missing)
 	if needs != outcomeApply {
@@ -290,9 +291,9 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	for _, t := range touches {
 		enters := en.win.enters(t)
 		if enters {
-			t.img.object() // encodes the row before the lock is taken
+			t.Image.Object() // encodes the row before the lock is taken
 		}
-		reachesWindow = reachesWindow || enters || en.win.get(t.key) != nil
+		reachesWindow = reachesWindow || enters || en.win.Get(t.Key) != nil
 	}
 	atRisk := riskOfJob(en, j, touches)
 	en.logMu.Lock()
@@ -300,11 +301,11 @@ func (en *Entry) apply(kind strategy, j job, bound *query.Bound, scratch []touch
 	if j.hidesRow(en, touches) {
 		en.forgetLocked()
 	}
-	var steps [4]op
-	ops := w.apply(touches, steps[:])
+	var steps [4]window.Op
+	ops := w.Apply(touches, steps[:])
 	f, ok := en.patchLocked(ops)
 	err := en.boundsLocked()
-	short, low := w.short(), w.low()
+	short, low := w.Short(), w.low()
 	en.logMu.Unlock()
 	if ok {
 		en.late.publish(en, f, j.group, atRisk)
@@ -334,10 +335,11 @@ func (en *Entry) renew(res *result) {
 }
 
 // replace shows the window that a read has led to, and ends the read.
-func (en *Entry) replace(next *window, res *result, missing gaps) {
+func (en *Entry) replace(next *entryWindow, res *result, missing gaps) {
 	en.logMu.Lock()
 	old := en.replaceWindowLocked(next)
-	newEpoch := res.newEpoch && (old == nil || !old.showsSame(next)) || res.denied != isDenied(en)
+	newEpoch := res.newEpoch && (old == nil || !old.ShowsSame(&next.Window)) ||
+		res.denied != isDenied(en)
 	// Any row may be the cause of a denial, so such an entry hears of all, as one that is being
 	// read.
 	en.holders.setReading(en, res.denied)
@@ -347,10 +349,10 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 	verdictChanged := en.setUndecidedLocked(res.undecided) || hadExpired && en.ident.t.verdictOnly
 	var f Frame
 	var ok bool
-	var ops []op
+	var ops []window.Op
 	if old == nil || newEpoch {
 		en.version++
-		en.epoch = en.e.nextEpoch(next.q)
+		en.epoch = en.e.nextEpoch(next.Query)
 		res.noteDenial(en)
 		en.forgetLocked()
 	} else {
@@ -358,7 +360,7 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		if !next.borrowed && res.plan.isRevocable() && old.mayLoseData(next) {
 			en.forgetLocked()
 		}
-		ops = old.succeed(next)
+		ops = old.Succeed(&next.Window)
 		f, ok = en.patchLocked(ops)
 		// Time may explain the difference. A client that resumes must not be sent what has expired.
 		mayHaveExpired := hadExpired || hadUnknownBoundaries && res.through == 0
@@ -366,12 +368,12 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 		if (mayHaveExpired || next.borrowed) && ok {
 			en.forgetLocked()
 		}
-		if res.audit && !mayHaveExpired && old.sum != next.sum && !old.short() {
+		if res.audit && !mayHaveExpired && old.Sum != next.Sum && !old.Short() {
 			defer en.e.reportMiss(en.ident.t)
 		}
 	}
 	err := en.boundsLocked()
-	short, low := next.short(), next.low()
+	short, low := next.Short(), next.low()
 	en.logMu.Unlock()
 	if err != nil {
 		en.e.fail(en, err)
@@ -398,7 +400,7 @@ func (en *Entry) replace(next *window, res *result, missing gaps) {
 }
 
 // replaceWindowLocked returns the previous window, if any. The caller holds logMu.
-func (en *Entry) replaceWindowLocked(next *window) (old *window) {
+func (en *Entry) replaceWindowLocked(next *entryWindow) (old *entryWindow) {
 	old, en.win = en.win, next
 	old.disown()
 	if en.dead.Load() {
@@ -409,7 +411,7 @@ func (en *Entry) replaceWindowLocked(next *window) (old *window) {
 
 // patchLocked makes the next version from the changes of the window. ok is false when clients see
 // no difference. The caller holds logMu.
-func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
+func (en *Entry) patchLocked(ops []window.Op) (f Frame, ok bool) {
 	if len(ops) == 0 {
 		return f, false
 	}
@@ -418,11 +420,11 @@ func (en *Entry) patchLocked(ops []op) (f Frame, ok bool) {
 	if en.ident.t.verdictOnly { // its holders look at the window
 		return Frame{Version: en.version}, true
 	}
-	en.knowSumLocked(w.sum)
-	if len(ops) > 16+2*w.shown() || w.involvesEqualRows(ops) {
+	en.knowSumLocked(w.Sum)
+	if len(ops) > 16+2*w.Shown() || w.involvesEqualRows(ops) {
 		en.forgetLocked()
-		rows := w.slots[:w.shown()]
-		f = Frame{Version: en.version, Payload: appendSnapshot(nil, en.id, en.version, en.epoch, w.q.Table, rows, w.sum), Snapshot: true}
+		rows := w.Slots[:w.Shown()]
+		f = Frame{Version: en.version, Payload: window.AppendSnapshot(nil, en.id, en.version, en.epoch, w.Query.Table, rows, w.Sum), Snapshot: true}
 	} else {
 		f = en.encodePatchLocked(ops)
 		en.relayed = relayed{}
@@ -438,12 +440,12 @@ func (en *Entry) boundsLocked() error {
 	w, o := en.win, &en.e.opts
 	en.countOwnLocked(w)
 	switch {
-	case w.limit == 0 && len(w.slots) > o.MaxRows:
+	case w.Limit == 0 && len(w.Slots) > o.MaxRows:
 		return fmt.Errorf("%w: %s: more than %d rows", ErrRows, en.ident.t.def.Name, o.MaxRows)
-	case w.bytes > o.MaxEntryBytes:
+	case w.Bytes > o.MaxEntryBytes:
 		return fmt.Errorf("%w: %s: more than %d bytes", ErrRows, en.ident.t.def.Name, o.MaxEntryBytes)
 	}
-	return en.countLargeLocked(w.bytes)
+	return en.countLargeLocked(w.Bytes)
 }
 
 // publish passes a frame on. g is the group of its transaction, or nil.

@@ -76,10 +76,10 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 	x.Version = en.version
 	limited, held := false, false
 	if w != nil {
-		limited = !w.complete
-		held = w.get(q.Table.KeyOf(r)) != nil
-		for i := range w.shown() {
-			if w.slots[i].img.key == q.Table.KeyOf(r) {
+		limited = !w.Complete
+		held = w.Get(q.Table.KeyOf(r)) != nil
+		for i := range w.Shown() {
+			if w.Slots[i].Image.Key == q.Table.KeyOf(r) {
 				x.Index = i
 			}
 		}
@@ -222,8 +222,8 @@ func (en *Entry) explainDerived(key json.RawMessage) (Explanation, error) {
 	}
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
-	for i, s := range en.win.slots[:en.win.shown()] {
-		if have, _ := row.CanonicalJSON(en.win.q.Table.AppendKey(nil, s.img.row)); bytes.Equal(have, want) {
+	for i, s := range en.win.Slots[:en.win.Shown()] {
+		if have, _ := row.CanonicalJSON(en.win.Query.Table.AppendKey(nil, s.Image.Row)); bytes.Equal(have, want) {
 			return Explanation{Reason: Shown, Index: i, Version: en.version}, nil
 		}
 	}

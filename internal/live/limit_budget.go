@@ -13,7 +13,7 @@ var ErrBudget = errors.New("live: no memory for further includes, totals and inn
 // countOwnLocked notes the totals and the private includes that the entry keeps with a window,
 // which may be nil. The shared includes and the inner rows are counted where they follow the feed.
 // The caller holds logMu.
-func (en *Entry) countOwnLocked(w *window) {
+func (en *Entry) countOwnLocked(w *entryWindow) {
 	bytes := 0
 	if w != nil && !w.borrowed && !en.dead.Load() {
 		bytes = int(w.tree.PrivateBytes())

@@ -14,12 +14,8 @@ const (
 
 const minRetained = 2 << 10
 
-// These are the sizes of a [Frame], a [plainPatch] and an [op] themselves.
-const (
-	frameBytes      = 88
-	plainPatchBytes = 64
-	opBytes         = 72
-)
+// frameBytes is the size of a [Frame] itself.
+const frameBytes = 88
 
 // retentionOf takes the options without their defaults.
 func retentionOf(o Options) retention {
@@ -30,18 +26,18 @@ func retentionOf(o Options) retention {
 }
 
 // limit returns the most that the patches of a window may weigh.
-func (r retention) limit(w *window, ringBytes int) int {
+func (r retention) limit(w *entryWindow, ringBytes int) int {
 	if r == asConfigured {
 		return ringBytes
 	}
-	return min(ringBytes, max(minRetained, w.jsonBytes))
+	return min(ringBytes, max(minRetained, w.JSONBytes))
 }
 
 func (r retention) weigh(f Frame) int {
 	encoded, memory := len(f.Payload), frameBytes+cap(f.Payload)
 	if f.plain != nil {
-		encoded += f.plain.size
-		memory += f.plain.bytes
+		encoded += f.plain.Size
+		memory += f.plain.Bytes
 	}
 	if r == asConfigured {
 		return encoded

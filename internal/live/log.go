@@ -5,13 +5,15 @@ import (
 	"sync/atomic"
 	"unsafe"
 	"weak"
+
+	"github.com/tidewire/tidewire/internal/live/window"
 )
 
 // history is the log of an entry: its version, and the patches that led to it. logMu guards the
 // window too, which only the worker that has the entry changes.
 type history struct {
 	logMu    sync.Mutex
-	win      *window // nil before the first read
+	win      *entryWindow // nil before the first read
 	version  uint64
 	retained int          // the bytes of frames, snap and delta
 	frames   fifo[Frame]  // without gaps; the last one leads to version
@@ -64,8 +66,9 @@ func (en *Entry) forgetRelayed() {
 // readdress returns a patch of a shared entry with the id and a version of a viewer.
 func (en *Entry) readdress(f Frame, version uint64) Frame {
 	var head [64]byte
-	body := f.Payload[len(appendHead(head[:0], "patch", sharedID, f.Version)):]
-	payload := appendHead(make([]byte, 0, len(body)+len(en.id)+len(head)), "patch", en.id, version)
+	body := f.Payload[len(window.AppendHead(head[:0], "patch", sharedID, f.Version)):]
+	room := make([]byte, 0, len(body)+len(en.id)+len(head))
+	payload := window.AppendHead(room, "patch", en.id, version)
 	return Frame{Version: version, Payload: append(payload, body...), edited: f.edited, plain: f.plain, qid: en.id}
 }
 
@@ -188,15 +191,15 @@ func (en *Entry) Snapshot() Frame {
 		defer en.logMu.Unlock()
 		return Frame{Version: version, Payload: en.snap, Snapshot: true}
 	}
-	rows, sum := append([]slot(nil), win.slots[:win.shown()]...), win.sum
+	rows, sum := append([]window.Slot(nil), win.Slots[:win.Shown()]...), win.Sum
 	en.logMu.Unlock()
 	payload := en.sent.payload(version)
 	if payload == nil {
 		size := 256
 		for i := range rows {
-			size += len(rows[i].img.object()) + 1
+			size += len(rows[i].Image.Object()) + 1
 		}
-		payload = appendSnapshot(make([]byte, 0, size), en.id, version, epoch, win.q.Table, rows, sum)
+		payload = window.AppendSnapshot(make([]byte, 0, size), en.id, version, epoch, win.Query.Table, rows, sum)
 	}
 	if en.sent.version != version {
 		en.sent = sentSnapshot{version, weak.Make(&payload[0]), len(payload)}
@@ -223,9 +226,9 @@ func (en *Entry) SnapshotSize() int {
 	case en.snap != nil && en.snapAt == en.version:
 		return len(en.snap)
 	}
-	size := len(appendSnapshot(nil, en.id, en.version, en.epoch, w.q.Table, nil, w.sum))
-	for i, s := range w.slots[:w.shown()] {
-		size += min(i, 1) + len(s.img.object())
+	size := len(window.AppendSnapshot(nil, en.id, en.version, en.epoch, w.Query.Table, nil, w.Sum))
+	for i, s := range w.Slots[:w.Shown()] {
+		size += min(i, 1) + len(s.Image.Object())
 	}
 	return size
 }

@@ -142,9 +142,9 @@ func (v *verifier) collectLocked(en *Entry, facts *verify.Batch) {
 	}
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
-	if w := en.win; w != nil && !w.borrowed && !w.q.Definition.Derived() && verify.CanHideItself(w.q) {
-		for _, s := range w.slots {
-			facts.Shown(en, w.q, s.img.row)
+	if w := en.win; w != nil && !w.borrowed && !w.Query.Definition.Derived() && verify.CanHideItself(w.Query) {
+		for _, s := range w.Slots {
+			facts.Shown(en, w.Query, s.Image.Row)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/timing"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/window"
 )
 
 // Policy decides whether an actor may see a row. Calls come from several goroutines at a time.
@@ -74,17 +75,17 @@ func (tp *template) undecided(e *Engine, err error) {
 }
 
 // held returns the row that the entry has under a key, or nil.
-func (en *Entry) held(key row.Value) *image {
+func (en *Entry) held(key row.Value) *window.Image {
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
 	if en.win == nil {
 		return nil
 	}
-	return en.win.get(key)
+	return en.win.Get(key)
 }
 
 // lastSeen returns the row that stands in for one about which the policy cannot decide, or nil.
-func (rd *reading) lastSeen(key row.Value) *image {
+func (rd *reading) lastSeen(key row.Value) *window.Image {
 	en := rd.en
 	img := en.held(key)
 	if img == nil {

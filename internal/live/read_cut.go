@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/live/route"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -312,7 +313,9 @@ func (en *Entry) enqueueReplayed(tx *feed.Tx) {
 
 // advance applies the jobs that have waited for a read, so that its window neither lags behind
 // other entries nor brings back what was revoked since its snapshot.
-func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
+func (d *dependent) advance(
+	en *Entry, w *entryWindow, res *result, bound *query.Bound,
+) (*entryWindow, gaps) {
 	var all gaps
 	d.unpin()
 	d.fetch.rounds = 0 // The read has ended that wait, so the next fetch gets its full time.
@@ -324,7 +327,7 @@ func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Boun
 		j := en.takeLocked()
 		en.mu.Unlock()
 		res.audit = false
-		var touches []touch
+		var touches []window.Touch
 		needs := outcomeApply
 		if !j.coveredBy(res.fence) {
 			var missing gaps
@@ -332,12 +335,12 @@ func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Boun
 			touches, needs = res.strategy.decide(en, w, j, touches, missing)
 			all |= missing & gapPolicy // missing cells lead to a read of their own
 		}
-		if needs == outcomeFetch && mayRevoke(w.q, w.get, j) { // the window would be shown meanwhile
+		if needs == outcomeFetch && mayRevoke(w.Query, w.Get, j) { // the window would be shown meanwhile
 			needs = outcomeReread
 		}
 		if needs == outcomeApply {
 			mixed = false
-			w.apply(touches, nil)
+			w.Apply(touches, nil)
 			en.releaseJobs(j)
 		} else {
 			en.postpone(j, needs)
@@ -363,7 +366,7 @@ func (d *dependent) advance(en *Entry, w *window, res *result, bound *query.Boun
 	if d.revoke == nil {
 		d.revoke = res.revoke
 	}
-	var next *window
+	var next *entryWindow
 	if w.tree.HasProofs() {
 		en.mu.Unlock()
 		next = d.withoutDisproved(w)

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/live/nest"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -118,16 +119,16 @@ func (d *dependent) checkWaitingJobs() {
 
 // mayRevoke reports whether jobs change a column that the conditions read in a row that the entry
 // holds, or in one of its includes.
-func mayRevoke(q *query.Query, held func(key row.Value) *image, jobs ...job) bool {
+func mayRevoke(q *query.Query, held func(key row.Value) *window.Image, jobs ...job) bool {
 	revokes := func(h hit) bool {
 		if h.kind == hitIncludes {
 			return slices.ContainsFunc(h.includes.Changes, func(c nest.Change) bool { return c.Latest != nil })
 		}
-		if h.img == nil || h.img.row == nil || !q.Restricted {
+		if h.img == nil || h.img.Row == nil || !q.Restricted {
 			return false
 		}
-		old := held(h.img.key)
-		return old != nil && q.Filter.Differs(old.row, h.img.row)
+		old := held(h.img.Key)
+		return old != nil && q.Filter.Differs(old.Row, h.img.Row)
 	}
 	return slices.ContainsFunc(jobs, func(j job) bool { return revokes(j.hit) || slices.ContainsFunc(j.more, revokes) })
 }

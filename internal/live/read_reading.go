@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/live/gate"
 	"github.com/tidewire/tidewire/internal/live/nest"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -79,7 +80,7 @@ func newReading(en *Entry) *reading {
 	}
 	rd.want = en.e.opts.MaxRows + 1
 	if limit := en.plan.q.Definition.Limit; limit > 0 {
-		rd.want = limit + slackOf(limit)
+		rd.want = limit + window.SlackOf(limit)
 	}
 	rd.page = rd.want
 	return rd
@@ -88,25 +89,25 @@ func newReading(en *Entry) *reading {
 func (rd *reading) full() bool { return len(rd.res.images) == rd.want }
 
 // add handles the next row of the page.
-func (rd *reading) add(img *image) {
+func (rd *reading) add(img *window.Image) {
 	rd.rows++
 	if rd.err != nil || rd.full() {
 		rd.beyond = true
 		return
 	}
-	rd.after = img.row
+	rd.after = img.Row
 	q, most := rd.plan.q, rd.en.e.opts.MaxEntryBytes
-	switch visible, err := rd.en.allows(q.Table, img.row); {
+	switch visible, err := rd.en.allows(q.Table, img.Row); {
 	case err != nil: // the row stays as it was
 		rd.failed = true
-		img = rd.lastSeen(img.key)
+		img = rd.lastSeen(img.Key)
 		if img == nil {
 			return
 		}
 	case !visible:
 		return
 	}
-	if rd.bytes += img.size; rd.bytes > most {
+	if rd.bytes += img.Size; rd.bytes > most {
 		rd.exceedBytes()
 		return
 	}
@@ -154,7 +155,9 @@ func (rd *reading) endPage() (last bool) {
 		res.boundary = rd.after
 	}
 	if q.Order != nil { // the window searches by its own order
-		slices.SortFunc(res.images, func(a, b *image) int { return q.Order.Compare(a.row, b.row) })
+		slices.SortFunc(res.images, func(a, b *window.Image) int {
+			return q.Order.Compare(a.Row, b.Row)
+		})
 	}
 	return true
 }

@@ -45,7 +45,7 @@ func (en *Entry) newRefillLocked() *refill {
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
 	w := en.win
-	return &refill{after: w.boundary, limit: max(0, w.limit+w.slack/4-len(w.slots)) + 1}
+	return &refill{after: w.Boundary, limit: max(0, w.Limit+w.Slack/4-len(w.Slots)) + 1}
 }
 
 // refill reads the rows of some refills in one snapshot. It does not hold the reader while it waits
@@ -134,14 +134,14 @@ func (r *reads) finishRefill(d *dependent, joined bool) {
 // extend moves the end of an entry's window behind the rows of a refill, which the same job puts
 // into it. New rows may have pushed the end forward meanwhile. The rows in between are unknown
 // then, and the refill is of no use.
-func (en *Entry) extend(w *window, f *refill) {
+func (en *Entry) extend(w *entryWindow, f *refill) {
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
 	switch {
-	case w.complete || w.q.Order.Compare(w.boundary, f.after) != 0:
+	case w.Complete || w.Query.Order.Compare(w.Boundary, f.after) != 0:
 	case len(f.rows) < f.limit:
-		w.complete = true
+		w.Complete = true
 	default:
-		w.boundary = f.rows[len(f.rows)-1]
+		w.Boundary = f.rows[len(f.rows)-1]
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/base/timing"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/nest"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -102,8 +103,8 @@ func (d *dependent) cancelRevocationLocked() {
 
 // allowed returns what is left of a window's rows after the revocations that are known without a
 // read.
-func (d *dependent) allowed(w *window, now *access) (images []*image) {
-	if w.q.Definition.Derived() {
+func (d *dependent) allowed(w *entryWindow, now *access) (images []*window.Image) {
+	if w.Query.Definition.Derived() {
 		return w.allowedTotals(now.sets.RevokedSince(w.sets), now.lostProofs)
 	}
 	if w.tree != nil {
@@ -111,9 +112,9 @@ func (d *dependent) allowed(w *window, now *access) (images []*image) {
 		w.tree.Rules.Later = now.checks
 	}
 	denied := w.tree.Denial(w.sets, now.sets)
-	for _, s := range w.slots {
-		if !denied(s.img.row, d.latestOf(w, s.img)) {
-			images = append(images, s.img)
+	for _, s := range w.Slots {
+		if !denied(s.Image.Row, d.latestOf(w, s.Image)) {
+			images = append(images, s.Image)
 		}
 	}
 	if w.tree == nil {
@@ -124,11 +125,12 @@ func (d *dependent) allowed(w *window, now *access) (images []*image) {
 	}
 	defer w.tree.Settle()
 	for i, img := range images {
-		changed := w.tree.Changed(img.row)
+		changed := w.tree.Changed(img.Row)
 		if !changed && !w.tree.Rules.Any() {
 			continue
 		}
-		if left, _ := nestedImage(w.tree, img); changed || !bytes.Equal(left.json, img.json) {
+		left, _ := nestedImage(w.tree, img)
+		if changed || !bytes.Equal(left.Object(), img.Object()) {
 			images[i] = left
 		}
 	}
@@ -137,32 +139,34 @@ func (d *dependent) allowed(w *window, now *access) (images []*image) {
 
 // allowedTotals returns what is left of the rows of a derived result. all means that each of them
 // may be computed from a revoked row.
-func (w *window) allowedTotals(revocation *query.Revocation, all bool) (images []*image) {
-	for _, s := range w.slots {
-		switch instead, revoked := revocation.Result(s.img.row); {
+func (w *entryWindow) allowedTotals(
+	revocation *query.Revocation, all bool,
+) (images []*window.Image) {
+	for _, s := range w.Slots {
+		switch instead, revoked := revocation.Result(s.Image.Row); {
 		case !revoked && !all:
-			images = append(images, s.img)
+			images = append(images, s.Image)
 		case instead != nil:
-			images = append(images, newImage(w.q, instead))
+			images = append(images, window.NewImage(w.Query, instead))
 		}
 	}
 	return images
 }
 
 // latestOf returns the version of a held row by which its access is decided, or nil after a delete.
-func (d *dependent) latestOf(w *window, held *image) row.Row {
-	latest, changed := d.missed[nest.RowID{Key: held.key}]
-	return nest.Latest(w.q, held.row, latest, changed)
+func (d *dependent) latestOf(w *entryWindow, held *window.Image) row.Row {
+	latest, changed := d.missed[nest.RowID{Key: held.Key}]
+	return nest.Latest(w.Query, held.Row, latest, changed)
 }
 
 // revokeIncludes stages the groups of some rows without what the rules in their statements deny.
-func (d *dependent) revokeIncludes(w *window, images []*image, now *access) {
+func (d *dependent) revokeIncludes(w *entryWindow, images []*window.Image, now *access) {
 	var present, deleted []row.Row
 	for _, img := range images {
-		if slices.Contains(now.deleted, img.key) {
-			deleted = append(deleted, img.row)
+		if slices.Contains(now.deleted, img.Key) {
+			deleted = append(deleted, img.Row)
 		} else {
-			present = append(present, img.row)
+			present = append(present, img.Row)
 		}
 	}
 	w.tree.Revoke(present, now.includes, d.missed)
@@ -173,25 +177,26 @@ func (d *dependent) revokeIncludes(w *window, images []*image, now *access) {
 
 // withoutRevokedLocked returns a window without what the entry's pending access no longer allows,
 // or w if there is no difference. Only the entry's worker calls it.
-func (d *dependent) withoutRevokedLocked(w *window) *window {
+func (d *dependent) withoutRevokedLocked(w *entryWindow) *entryWindow {
 	en := d.en
 	now := d.revoke
 	d.revoke = nil
-	if w == nil || now == nil || now.sets == nil || w.sets == nil || w.sets.Query() != now.sets.Query() || w.q != en.plan.q {
+	if w == nil || now == nil || now.sets == nil || w.sets == nil || w.sets.Query() != now.sets.Query() || w.Query != en.plan.q {
 		return w
 	}
 	en.e.expiries.wakeBy(en, w.tree.BoundaryAfter(time.Now()).At)
 	images := d.allowed(w, now)
-	if slices.EqualFunc(images, w.slots, func(img *image, s slot) bool { return img == s.img }) {
+	isIn := func(img *window.Image, s window.Slot) bool { return img == s.Image }
+	if slices.EqualFunc(images, w.Slots, isIn) {
 		return w
 	}
-	next := newOwnedWindow(en, w.q, images, w.complete, w.boundary)
+	next := newOwnedWindow(en, w.Query, images, w.Complete, w.Boundary)
 	next.sets, next.tree = w.sets, w.tree
 	return next
 }
 
 // showRevoked shows a window without revoked rows, ahead of the read that the entry waits for.
-func (d *dependent) showRevoked(en *Entry, next *window) {
+func (d *dependent) showRevoked(en *Entry, next *entryWindow) {
 	if next == en.win && next.tree.HasProofs() {
 		next = d.withoutDisproved(next)
 		if next == en.win {
@@ -204,10 +209,10 @@ func (d *dependent) showRevoked(en *Entry, next *window) {
 	en.mu.Unlock()
 	en.logMu.Lock()
 	old := en.replaceWindowLocked(next)
-	if old.shown() > next.shown() && !certain {
+	if old.Shown() > next.Shown() && !certain {
 		en.setUndecidedLocked(true)
 	}
-	ops := old.succeed(next)
+	ops := old.Succeed(&next.Window)
 	if len(ops) > 0 {
 		en.forgetLocked() // The earlier patches may have the revoked rows.
 	}
@@ -236,10 +241,10 @@ func (p *plan) isRevocable() bool {
 
 // mayLoseData reports whether the next window may lack something that w shows. A row that was only
 // pushed behind the limit is not lost. Any change of a total or of includes may be a loss.
-func (w *window) mayLoseData(next *window) bool {
-	composite := w.q.Definition.Derived() || len(w.q.Nested) > 0
-	return slices.ContainsFunc(w.slots[:w.shown()], func(s slot) bool {
-		kept := next.get(s.img.key)
-		return kept == nil || composite && !bytes.Equal(kept.object(), s.img.object())
+func (w *entryWindow) mayLoseData(next *entryWindow) bool {
+	composite := w.Query.Definition.Derived() || len(w.Query.Nested) > 0
+	return slices.ContainsFunc(w.Slots[:w.Shown()], func(s window.Slot) bool {
+		kept := next.Get(s.Image.Key)
+		return kept == nil || composite && !bytes.Equal(kept.Object(), s.Image.Object())
 	})
 }

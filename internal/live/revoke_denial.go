@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/live/nest"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -63,24 +64,24 @@ func (en *Entry) DeniedAt() uint64 { return en.deniedAt.Load() }
 const maxReplayAge = 10 * time.Minute
 
 // tooOld reports whether a retained patch of a window is past maxReplayAge.
-func (f Frame) tooOld(w *window, now int64) bool {
+func (f Frame) tooOld(w *entryWindow, now int64) bool {
 	age := time.Duration(now) - time.Duration(f.madeAt)*time.Second
-	return age > maxReplayAge && w != nil && (w.limit > 0 || w.q.Nested != nil)
+	return age > maxReplayAge && w != nil && (w.Limit > 0 || w.Query.Nested != nil)
 }
 
 // hidesRow reports whether a job updates a row out of a window or its includes, where a rule may be
 // the reason. The earlier patches then have values that the actor may no longer see.
-func (j *job) hidesRow(en *Entry, touches []touch) bool {
+func (j *job) hidesRow(en *Entry, touches []window.Touch) bool {
 	w := en.win
 	hides := func(h hit) bool {
 		if h.kind == hitIncludes {
 			return slices.ContainsFunc(h.includes.Changes, func(c nest.Change) bool { return c.Latest != nil })
 		}
-		ruled := w.q.Restricted || w.q.Role != "" || en.ident.t.policy != nil
-		if !ruled || h.img == nil || h.img.row == nil || w.get(h.img.key) == nil {
+		ruled := w.Query.Restricted || w.Query.Role != "" || en.ident.t.policy != nil
+		if !ruled || h.img == nil || h.img.Row == nil || w.Get(h.img.Key) == nil {
 			return false
 		}
-		return h.kind == hitGone || slices.Contains(touches, touch{key: h.img.key})
+		return h.kind == hitGone || slices.Contains(touches, window.Touch{Key: h.img.Key})
 	}
 	return hides(j.hit) || slices.ContainsFunc(j.more, hides)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/layout"
+	"github.com/tidewire/tidewire/internal/live/window"
 )
 
 // departures follows the rows that have left a result, for as long as a client may hold the frame
@@ -281,7 +282,7 @@ func (e endangered) endWaits() {
 }
 
 // noteDepartures is called by the entry's worker after it has published the frame of some steps.
-func noteDepartures(en *Entry, steps []op) {
+func noteDepartures(en *Entry, steps []window.Op) {
 	if en.late.lastCommit == 0 || commitHooks(en.e) == nil || !assessesRisks(en) {
 		return
 	}
@@ -292,10 +293,10 @@ func noteDepartures(en *Entry, steps []op) {
 	rules := en.plan.rules
 	inUse := en.inUseLocked()
 	en.mu.Unlock()
-	q := en.win.q
+	q := en.win.Query
 	// A changed total or include may have lost a row too.
 	composite := q.Definition.Derived() || len(q.Nested) > 0
-	takes := func(o op) bool { return o.key != nil || composite && o.old != nil }
+	takes := func(o window.Op) bool { return o.Key != nil || composite && o.Old != nil }
 	if !inUse || !rules.apply() || !slices.ContainsFunc(steps, takes) {
 		return
 	}
@@ -305,8 +306,8 @@ func noteDepartures(en *Entry, steps []op) {
 			return
 		}
 		for _, o := range steps {
-			if o.key != nil {
-				left.rows[q.Table.KeyOf(o.key)] = o.key
+			if o.Key != nil {
+				left.rows[q.Table.KeyOf(o.Key)] = o.Key
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -77,10 +78,10 @@ func boundaryOf(q *query.Query, sets *query.Sets, own iter.Seq[row.Row], after t
 	return clock.OfInnerRows(sets, after).Or(clock.OfOwnRows(own, after))
 }
 
-func imageRows(images []*image) iter.Seq[row.Row] {
+func imageRows(images []*window.Image) iter.Seq[row.Row] {
 	return func(yield func(row.Row) bool) {
 		for _, img := range images {
-			if img != nil && !yield(img.row) {
+			if img != nil && !yield(img.Row) {
 				return
 			}
 		}
@@ -88,15 +89,15 @@ func imageRows(images []*image) iter.Seq[row.Row] {
 }
 
 // ownBoundary returns the first boundary among the rows of a window, which may be nil.
-func (w *window) ownBoundary(after time.Time) query.Boundary {
-	if w == nil || w.borrowed || w.q.Clock == nil {
+func (w *entryWindow) ownBoundary(after time.Time) query.Boundary {
+	if w == nil || w.borrowed || w.Query.Clock == nil {
 		return query.Boundary{}
 	}
-	images := make([]*image, len(w.slots))
-	for i, s := range w.slots {
-		images[i] = s.img
+	images := make([]*window.Image, len(w.Slots))
+	for i, s := range w.Slots {
+		images[i] = s.Image
 	}
-	return w.q.Clock.OfOwnRows(imageRows(images), after)
+	return w.Query.Clock.OfOwnRows(imageRows(images), after)
 }
 
 // renewExpiryLocked takes the validity of the read that has led to the present window. It reports
@@ -124,14 +125,14 @@ func (en *Entry) renewExpiryLocked(res *result) (hadExpired bool) {
 
 // noteBoundaries shortens the validity of the window by the rows and includes of a transaction.
 // Only the entry's worker calls it.
-func (en *Entry) noteBoundaries(touches []touch) {
-	clock := en.win.q.Clock
+func (en *Entry) noteBoundaries(touches []window.Touch) {
+	clock := en.win.Query.Clock
 	if clock == nil {
 		return
 	}
-	images := make([]*image, len(touches))
+	images := make([]*window.Image, len(touches))
 	for i, t := range touches {
-		images[i] = t.img
+		images[i] = t.Image
 	}
 	x := &en.expiry
 	first := clock.OfOwnRows(imageRows(images), time.UnixMicro(x.readAt.Load())).Or(en.win.tree.Boundary())

@@ -77,7 +77,7 @@ func (d *dependent) caughtUp() {
 
 // withoutDisproved is [dependent.withoutRevokedLocked] for a window with proofs. It needs the lock
 // of the dependents, which comes before the entry's.
-func (d *dependent) withoutDisproved(w *window) *window {
+func (d *dependent) withoutDisproved(w *entryWindow) *entryWindow {
 	en := d.en
 	en.e.dependents.mu.Lock()
 	en.mu.Lock()
@@ -89,14 +89,14 @@ func (d *dependent) withoutDisproved(w *window) *window {
 
 // presentAccessLocked returns the actor's own rows and the proofs of a window at one commit. It
 // returns nil if there is nothing to revoke. The caller also holds the lock of the dependents.
-func (d *dependent) presentAccessLocked(w *window) *access {
+func (d *dependent) presentAccessLocked(w *entryWindow) *access {
 	en := d.en
-	if d.revoke == nil || d.tracker == nil || !en.read.blocked() || w.q != en.plan.q {
+	if d.revoke == nil || d.tracker == nil || !en.read.blocked() || w.Query != en.plan.q {
 		return nil
 	}
-	rows := make([]nest.Related, len(w.slots))
-	for i, s := range w.slots {
-		rows[i] = w.tree.Related(s.img.row)
+	rows := make([]nest.Related, len(w.Slots))
+	for i, s := range w.Slots {
+		rows[i] = w.tree.Related(s.Image.Row)
 	}
 	present := d.pinLocked(rows)
 	if en.read.intake != dropping {
@@ -106,9 +106,9 @@ func (d *dependent) presentAccessLocked(w *window) *access {
 		en.late.missUnknownLocked(en)
 		en.rereadLocked() // The waiting jobs would not fit a window from which rows were removed.
 	}
-	for _, s := range w.slots {
-		if latest := d.latestOf(w, s.img); latest != nil {
-			d.pin.lease.PinMoved(w.tree.Query(), s.img.row, latest, present)
+	for _, s := range w.Slots {
+		if latest := d.latestOf(w, s.Image); latest != nil {
+			d.pin.lease.PinMoved(w.tree.Query(), s.Image.Row, latest, present)
 		}
 	}
 	now := d.accessLocked()

@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/layout"
+	"github.com/tidewire/tidewire/internal/live/window"
 )
 
 // risk is the access that a frame or a transaction may take away. Nobody may wait with such a
@@ -89,22 +90,22 @@ func (b *backlog) noteRow(own *row.Table, ch feed.Change) {
 }
 
 // explains reports whether a change of the row itself accounts for its state in the next window.
-func (b *backlog) explains(old *image, next *window) bool {
-	_, hasChanged := b.rows[old.key]
-	kept := next.get(old.key)
+func (b *backlog) explains(old *window.Image, next *entryWindow) bool {
+	_, hasChanged := b.rows[old.Key]
+	kept := next.Get(old.Key)
 	if !hasChanged || kept == nil {
 		return hasChanged
 	}
-	includesOf := func(img *image) []byte {
-		columns := newImage(next.q, img.row).object()
-		return bytes.TrimPrefix(img.object(), columns[:len(columns)-1])
+	includesOf := func(img *window.Image) []byte {
+		columns := window.NewImage(next.Query, img.Row).Object()
+		return bytes.TrimPrefix(img.Object(), columns[:len(columns)-1])
 	}
 	return bytes.Equal(includesOf(old), includesOf(kept))
 }
 
 func (en *Entry) heldRow(key row.Value) row.Row {
 	if img := en.held(key); img != nil {
-		return img.row
+		return img.Row
 	}
 	return nil
 }
@@ -121,8 +122,8 @@ func hasCheckedViewers(en *Entry) bool {
 }
 
 // riskOfJob is called by the entry's worker before a job changes the window.
-func riskOfJob(en *Entry, j job, touches []touch) risk {
-	isHeld := func(t touch) bool { return en.win.get(t.key) != nil }
+func riskOfJob(en *Entry, j job, touches []window.Touch) risk {
+	isHeld := func(t window.Touch) bool { return en.win.Get(t.Key) != nil }
 	if !assessesRisks(en) || !slices.ContainsFunc(touches, isHeld) && !hasCheckedViewers(en) {
 		return risk{}
 	}
@@ -148,20 +149,20 @@ func expiresWhileHeld(en *Entry) bool {
 }
 
 // riskOfCommitLocked is [riskOfJob] for the job of a single transaction.
-func riskOfCommitLocked(en *Entry, j job, touches []touch) risk {
+func riskOfCommitLocked(en *Entry, j job, touches []window.Touch) risk {
 	known := evidenceLocked(en, j)
 	changes := j.tx.Changes
 	if len(changes) > maxExamined {
 		if !known.sameInnerRows || !known.sameIncludes || en.plan.q.Definition.Derived() {
 			return en.plan.rules.anyRisk()
 		}
-		changes = j.ownChanges(en.win.q.Table)
+		changes = j.ownChanges(en.win.Query.Table)
 	}
 	r := en.plan.rules.riskOf(changes, known)
 	// The policy has just allowed the rows that stay.
 	r.rewritten = slices.DeleteFunc(r.rewritten, func(p PolicyRow) bool {
 		key := p.Table.KeyOf(p.Row)
-		return slices.ContainsFunc(touches, func(t touch) bool { return t.key == key && t.img != nil })
+		return slices.ContainsFunc(touches, func(t window.Touch) bool { return t.Key == key && t.Image != nil })
 	})
 	return r
 }
@@ -170,8 +171,8 @@ func riskOfCommitLocked(en *Entry, j job, touches []touch) risk {
 // transaction for them.
 func (j *job) ownChanges(t *row.Table) (changes []feed.Change) {
 	for _, h := range append([]hit{j.hit}, j.more...) {
-		if h.img != nil && h.img.row != nil {
-			changes = append(changes, feed.Change{Table: t, Op: feed.Update, New: h.img.row})
+		if h.img != nil && h.img.Row != nil {
+			changes = append(changes, feed.Change{Table: t, Op: feed.Update, New: h.img.Row})
 		}
 	}
 	return changes
@@ -196,15 +197,15 @@ func evidenceLocked(en *Entry, j job) evidence {
 }
 
 // riskOfRead is the risk of the frame that leads from one window to that of a read.
-func riskOfRead(en *Entry, p *plan, old, next *window) risk {
+func riskOfRead(en *Entry, p *plan, old, next *entryWindow) risk {
 	if !assessesRisks(en) || !p.rules.apply() {
 		return risk{}
 	}
-	var changed []*image
-	for _, s := range old.slots[:old.shown()] {
-		kept := next.get(s.img.key)
-		if kept != s.img && (kept == nil || !bytes.Equal(kept.object(), s.img.object())) {
-			changed = append(changed, s.img)
+	var changed []*window.Image
+	for _, s := range old.Slots[:old.Shown()] {
+		kept := next.Get(s.Image.Key)
+		if kept != s.Image && (kept == nil || !bytes.Equal(kept.Object(), s.Image.Object())) {
+			changed = append(changed, s.Image)
 		}
 	}
 	if len(changed) == 0 && !hasCheckedViewers(en) {
@@ -220,7 +221,7 @@ func riskOfRead(en *Entry, p *plan, old, next *window) risk {
 	}
 	// Unless a read waits for the feed, it may have found a revocation that has yet to arrive. A
 	// policy may have changed its mind without any commit.
-	unexplained := func(img *image) bool { return !missed.explains(img, next) }
+	unexplained := func(img *window.Image) bool { return !missed.explains(img, next) }
 	if (!p.kind.hasInnerRows() || p.rules.policed) && slices.ContainsFunc(changed, unexplained) {
 		return p.rules.anyRisk()
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/layout"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -143,14 +144,14 @@ func (w witness) showsEqual(t *row.Table, r row.Row) bool {
 		return false
 	}
 	rules := en.plan.rules
-	isEqual := func(s slot) bool {
+	isEqual := func(s window.Slot) bool {
 		return !slices.ContainsFunc(rules.tables, func(input query.RuleInput) bool {
-			return input.Subject && (!rules.holds(s.img.row, input.Columns) || input.Columns.Differs(s.img.row, r))
+			return input.Subject && (!rules.holds(s.Image.Row, input.Columns) || input.Columns.Differs(s.Image.Row, r))
 		})
 	}
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
-	if en.win == nil || en.win.q != en.plan.q || !slices.ContainsFunc(en.win.slots[:en.win.shown()], isEqual) {
+	if en.win == nil || en.win.Query != en.plan.q || !slices.ContainsFunc(en.win.Slots[:en.win.Shown()], isEqual) {
 		return false
 	}
 	en.late.testified = true

@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/live/rowcheck"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -233,7 +234,7 @@ func (c *rowCheck) Verdict(key rowcheck.Key) rowcheck.Verdict {
 	c.logMu.Lock()
 	defer c.logMu.Unlock()
 	w := c.win
-	shown := w != nil && slices.ContainsFunc(w.slots[:w.shown()], func(s slot) bool { return spellsKey(w.q.Table, s.img.row, key) })
+	shown := w != nil && slices.ContainsFunc(w.Slots[:w.Shown()], func(s window.Slot) bool { return spellsKey(w.Query.Table, s.Image.Row, key) })
 	switch {
 	case shown && !sharedExpired && !en.expired():
 		return rowcheck.Visible

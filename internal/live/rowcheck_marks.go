@@ -101,7 +101,7 @@ func (en *Entry) isUndecided() bool {
 func (en *Entry) showsRows() bool {
 	en.logMu.Lock()
 	defer en.logMu.Unlock()
-	return en.win != nil && en.win.shown() > 0
+	return en.win != nil && en.win.Shown() > 0
 }
 
 // setUndecidedLocked reports whether the state of a row check has changed, which its holders must

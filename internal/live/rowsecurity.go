@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/rowcheck"
+	"github.com/tidewire/tidewire/internal/live/ties"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
@@ -180,7 +181,7 @@ func (d *declarations) secure(ctx context.Context, tp *template, table *row.Tabl
 	}
 	s.describeDependencies(r.Table, r.intervals)
 	if tp.def.From != "" {
-		s.searchable = searchableColumns(ctx, d.db, table, s.depends)
+		s.searchable = ties.SearchableColumns(ctx, d.db, table, tiesOf(s.depends))
 	}
 	r.secured = s
 	return nil
@@ -270,7 +271,7 @@ func (s *secured) describeDependencies(describe func(row.Name) (*row.Table, erro
 			if !slices.Contains(p.Unfollowed, d.Table) {
 				if t, err := describe(d.Table); err == nil {
 					w := dependencyOn(t, d.Columns)
-					w.tieTo(d.Ties)
+					w.tieTo(ties.Resolve(t, d.Ties))
 					s.depends = append(s.depends, w)
 					continue
 				}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -46,7 +47,9 @@ type jobStrategy interface {
 	matchedLocked()
 	// decide says what a job needs. touches and missing come from [Entry.touches]. If the outcome
 	// is outcomeApply, the window takes the touches that decide returns.
-	decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome)
+	decide(
+		en *Entry, w *entryWindow, j job, touches []window.Touch, missing gaps,
+	) ([]window.Touch, outcome)
 	// awaitFetchLocked receives a job with outcomeFetch. It returns false, and does nothing, if the
 	// result should be read whole instead.
 	awaitFetchLocked(j job) bool
@@ -58,8 +61,8 @@ type jobStrategy interface {
 	expireLocked()
 	// revokeLocked returns a window to show ahead of the read that the entry waits for, or nil. The
 	// worker passes it to showRevoked.
-	revokeLocked(en *Entry) *window
-	showRevoked(en *Entry, next *window)
+	revokeLocked(en *Entry) *entryWindow
+	showRevoked(en *Entry, next *entryWindow)
 }
 
 // readStrategy is the part of a [strategy] that reads the database.
@@ -79,7 +82,7 @@ type readStrategy interface {
 	install(en *Entry, res *result)
 	// advance brings the window of a finished read up to the feed, before anybody sees it. If it
 	// cannot be shown, advance returns nil, and has ended the read and asked for another.
-	advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps)
+	advance(en *Entry, w *entryWindow, res *result, bound *query.Bound) (*entryWindow, gaps)
 	// readEndedLocked is called when a read has been installed.
 	readEndedLocked()
 }

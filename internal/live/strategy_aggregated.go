@@ -7,6 +7,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/batch"
 	"github.com/tidewire/tidewire/internal/live/depend"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/query/tally"
 )
@@ -88,7 +89,7 @@ func (q *question) addGroup(counted row.Row, limit int) {
 	q.add(counted[:columns:columns])
 }
 
-func (kind aggregated) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
+func (kind aggregated) advance(en *Entry, w *entryWindow, res *result, bound *query.Bound) (*entryWindow, gaps) {
 	w.totals = res.totals
 	return kind.dependent.advance(en, w, res, bound)
 }
@@ -96,7 +97,7 @@ func (kind aggregated) advance(en *Entry, w *window, res *result, bound *query.B
 // touchDeltas starts or continues the entry's job for a transaction with the changes of its source.
 func (en *Entry) touchDeltas(deltas []depend.Delta) {
 	touch := func(kind hitKind, key row.Value, r row.Row) {
-		h := hit{kind: kind, img: &image{key: key, row: r}}
+		h := hit{kind: kind, img: &window.Image{Key: key, Row: r}}
 		switch {
 		case r == nil:
 		case en.touched:
@@ -112,7 +113,7 @@ func (en *Entry) touchDeltas(deltas []depend.Delta) {
 	}
 }
 
-func (kind aggregated) decide(_ *Entry, w *window, j job, touches []touch, _ gaps) ([]touch, outcome) {
+func (kind aggregated) decide(_ *Entry, w *entryWindow, j job, touches []window.Touch, _ gaps) ([]window.Touch, outcome) {
 	if j.hit.kind == hitCounted {
 		return kind.decideCounted(w, j, touches)
 	}
@@ -122,7 +123,7 @@ func (kind aggregated) decide(_ *Entry, w *window, j job, touches []touch, _ gap
 	hits := append([]hit{j.hit}, j.more...)
 	var changes sourceChanges
 	for _, h := range hits {
-		if !changes.add(w, h.kind, h.img.row, w.sets.MatchSource(h.img.row)) {
+		if !changes.add(w, h.kind, h.img.Row, w.sets.MatchSource(h.img.Row)) {
 			return nil, outcomeReread
 		}
 	}
@@ -132,9 +133,9 @@ func (kind aggregated) decide(_ *Entry, w *window, j job, touches []touch, _ gap
 	}
 	for _, h := range hits {
 		if h.kind == hitAdded {
-			w.sets.UpdateSource(h.img.key, h.img.row)
+			w.sets.UpdateSource(h.img.Key, h.img.Row)
 		} else {
-			w.sets.UpdateSource(h.img.key, nil)
+			w.sets.UpdateSource(h.img.Key, nil)
 		}
 	}
 	return touches, outcomeApply
@@ -145,7 +146,9 @@ type sourceChanges struct{ added, removed []row.Row }
 
 // add takes a row of a hitAdded or a hitRemoved if the window counts it. matches says whether the
 // query does. It reports whether memory could decide that.
-func (c *sourceChanges) add(w *window, kind hitKind, source row.Row, matches query.Truth) bool {
+func (c *sourceChanges) add(
+	w *entryWindow, kind hitKind, source row.Row, matches query.Truth,
+) bool {
 	switch counts := w.counts(source, matches); {
 	case counts == query.Unknown:
 		return false
@@ -159,7 +162,9 @@ func (c *sourceChanges) add(w *window, kind hitKind, source row.Row, matches que
 }
 
 // apply changes the totals of a window, and appends the groups that have changed.
-func (kind aggregated) apply(w *window, changes sourceChanges, touches []touch) ([]touch, outcome) {
+func (kind aggregated) apply(
+	w *entryWindow, changes sourceChanges, touches []window.Touch,
+) ([]window.Touch, outcome) {
 	touches, ok := w.applyToTotals(changes, touches)
 	if !ok || !w.decides(touches) || w.keepsTooManyGroups(kind.en.e.opts.MaxEntryBytes) {
 		w.totals = nil // They may have taken a part of the job.
@@ -169,20 +174,22 @@ func (kind aggregated) apply(w *window, changes sourceChanges, touches []touch) 
 }
 
 // applyToTotals appends the groups that have changed. ok is false if the result has to be read.
-func (w *window) applyToTotals(source sourceChanges, touches []touch) (_ []touch, ok bool) {
+func (w *entryWindow) applyToTotals(
+	source sourceChanges, touches []window.Touch,
+) (_ []window.Touch, ok bool) {
 	changes, ok := w.totals.Apply(source.added, source.removed)
 	for _, c := range changes {
-		var now *image
+		var now *window.Image
 		if c.New != nil {
-			now = newImage(w.q, c.New)
-			touches = append(touches, touch{now.key, now})
+			now = window.NewImage(w.Query, c.New)
+			touches = append(touches, window.Touch{Key: now.Key, Image: now})
 		}
 		if c.Old == nil {
 			continue
 		}
 		// Without groups, all columns are the key, so a new total replaces the row.
-		if key := w.q.Table.KeyOf(c.Old); now == nil || key != now.key {
-			touches = append(touches, touch{key: key})
+		if key := w.Query.Table.KeyOf(c.Old); now == nil || key != now.Key {
+			touches = append(touches, window.Touch{Key: key})
 		}
 	}
 	return touches, ok
@@ -190,18 +197,18 @@ func (w *window) applyToTotals(source sourceChanges, touches []touch) (_ []touch
 
 // counts says whether a row of the source is part of the totals that the window keeps. matches says
 // whether it meets the query's conditions.
-func (w *window) counts(source row.Row, matches query.Truth) query.Truth {
+func (w *entryWindow) counts(source row.Row, matches query.Truth) query.Truth {
 	if matches == query.False || !w.totals.partial {
 		return matches
 	}
-	plan := w.q.Aggregation().Plan
+	plan := w.Query.Aggregation().Plan
 	group := plan.GroupOf(source)
 	switch {
 	case w.totals.Has(group):
 		return matches
-	case !plan.OrdersByGroup(w.q.Order), plan.FoldsAny():
+	case !plan.OrdersByGroup(w.Query.Order), plan.FoldsAny():
 		return query.Unknown // The group may exist, with totals that were not read.
-	case w.knows(group):
+	case w.Knows(group):
 		return matches // The group would have been read, so it is new.
 	}
 	return query.False
@@ -209,6 +216,6 @@ func (w *window) counts(source row.Row, matches query.Truth) query.Truth {
 
 // keepsTooManyGroups reports whether a read has to trim the groups behind the window. A result
 // without a limit has none, and is bounded by its window.
-func (w *window) keepsTooManyGroups(maxBytes int) bool {
-	return w.limit > 0 && (w.totals.Len() > w.limit+w.slack+2*spareGroups || w.totals.Bytes() > 2*maxBytes)
+func (w *entryWindow) keepsTooManyGroups(maxBytes int) bool {
+	return w.Limit > 0 && (w.totals.Len() > w.Limit+w.Slack+2*spareGroups || w.totals.Bytes() > 2*maxBytes)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/internal/live/choice"
 	"github.com/tidewire/tidewire/internal/live/nest"
 	"github.com/tidewire/tidewire/internal/live/route"
+	"github.com/tidewire/tidewire/internal/live/window"
 )
 
 // chooser connects the lists of one plan to their [choice.Router], which takes the place of the
@@ -245,7 +246,7 @@ func (c *chooser) probe(ctx context.Context, round *choice.Round) error {
 	e := c.e
 	rows := unlimitedProbeRows
 	if limit := c.plan.q.Definition.Limit; limit > 0 {
-		rows = limit + slackOf(limit)
+		rows = limit + window.SlackOf(limit)
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.opts.ReadTimeout)
 	defer cancel()

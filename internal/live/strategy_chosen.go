@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -18,18 +19,18 @@ type selection struct {
 }
 
 // choose turns the touches of hidden rows into removals. The job's groups are staged.
-func (w *window) choose(touches []touch) (s selection) {
+func (w *entryWindow) choose(touches []window.Touch) (s selection) {
 	for i, t := range touches {
 		if !w.enters(t) {
 			continue
 		}
-		held := w.get(t.key)
-		if held != nil && !w.q.Filter.Differs(held.row, t.img.row) && !w.tree.ProofChanged(held.row) {
+		held := w.Get(t.Key)
+		if held != nil && !w.Query.Filter.Differs(held.Row, t.Image.Row) && !w.tree.ProofChanged(held.Row) {
 			continue
 		}
-		verdict, overflow := w.tree.Match(w.sets, t.img.row)
+		verdict, overflow := w.tree.Match(w.sets, t.Image.Row)
 		if verdict == query.False {
-			touches[i].img = nil
+			touches[i].Image = nil
 			s.revokes = s.revokes || held != nil
 			continue
 		}
@@ -40,7 +41,7 @@ func (w *window) choose(touches []touch) (s selection) {
 }
 
 // enters reports whether a touch puts a row into the known part of the result.
-func (w *window) enters(t touch) bool { return t.img != nil && w.knows(t.img.row) }
+func (w *entryWindow) enters(t window.Touch) bool { return t.Image != nil && w.Knows(t.Image.Row) }
 
 // awaitsRouting reports whether the job must wait for rows of earlier commits.
 func (j *job) awaitsRouting() bool {
@@ -58,43 +59,45 @@ func (j *job) noteRouted() {
 
 // floorAfter returns the row at which a window has to end after a job, because a probe has stopped
 // there. It is nil if the window stays as long as it is. ok is false if too few rows would be left.
-func (w *window) floorAfter(j job, touches []touch) (floor row.Row, ok bool) {
+func (w *entryWindow) floorAfter(j job, touches []window.Touch) (floor row.Row, ok bool) {
 	for _, h := range append([]hit{j.hit}, j.more...) {
 		switch {
-		case h.kind != hitCut || !w.knows(h.refill.after):
-		case w.limit == 0 || w.q.Order == nil:
+		case h.kind != hitCut || !w.Knows(h.refill.after):
+		case w.Limit == 0 || w.Query.Order == nil:
 			return nil, false
-		case floor == nil || w.q.Order.Compare(h.refill.after, floor) < 0:
+		case floor == nil || w.Query.Order.Compare(h.refill.after, floor) < 0:
 			floor = h.refill.after
 		}
 	}
 	if floor == nil {
 		return nil, true
 	}
-	stays := func(img *image) bool { return img != nil && w.q.Order.Compare(img.row, floor) <= 0 }
-	left, found := w.search(floor)
+	stays := func(img *window.Image) bool {
+		return img != nil && w.Query.Order.Compare(img.Row, floor) <= 0
+	}
+	left, found := w.Search(floor)
 	if found {
 		left++
 	}
 	for _, t := range touches {
-		if stays(w.get(t.key)) {
+		if stays(w.Get(t.Key)) {
 			left--
 		}
-		if stays(t.img) {
+		if stays(t.Image) {
 			left++
 		}
 	}
-	return floor, left >= w.limit
+	return floor, left >= w.Limit
 }
 
 // endAt makes a row the window's boundary, and appends the removals of the rows behind it.
-func (w *window) endAt(floor row.Row, touches []touch) []touch {
-	w.complete = false
-	w.boundary = floor
+func (w *entryWindow) endAt(floor row.Row, touches []window.Touch) []window.Touch {
+	w.Complete = false
+	w.Boundary = floor
 	own := touches
-	for _, s := range w.slots {
-		if !w.knows(s.img.row) && !slices.ContainsFunc(own, func(t touch) bool { return t.key == s.img.key }) {
-			touches = append(touches, touch{key: s.img.key})
+	for _, s := range w.Slots {
+		if !w.Knows(s.Image.Row) && !slices.ContainsFunc(own, func(t window.Touch) bool { return t.Key == s.Image.Key }) {
+			touches = append(touches, window.Touch{Key: s.Image.Key})
 		}
 	}
 	return touches

@@ -6,6 +6,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/choice"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -52,7 +53,9 @@ func (j *job) riskOfAnswers(counted *row.Table) (all risk) {
 }
 
 // decideCounted is [aggregated.decide] for a job with answers.
-func (kind aggregated) decideCounted(w *window, j job, touches []touch) ([]touch, outcome) {
+func (kind aggregated) decideCounted(
+	w *entryWindow, j job, touches []window.Touch,
+) ([]window.Touch, outcome) {
 	if slices.ContainsFunc(j.answers(), isPending) {
 		kind.fetch.found = noGroups
 		return nil, outcomeFetch
@@ -83,7 +86,7 @@ func (kind aggregated) decideCounted(w *window, j job, touches []touch) ([]touch
 }
 
 // addDelta adds the versions of a row that count. It reports whether memory could decide that.
-func (c *sourceChanges) addDelta(w *window, d *choice.Delta) bool {
+func (c *sourceChanges) addDelta(w *entryWindow, d *choice.Delta) bool {
 	before, after := w.matchesProved(d.Old), w.matchesProved(d.New)
 	if before == query.True && after == query.True && slices.Equal(d.Old.Row, d.New.Row) {
 		return true
@@ -92,7 +95,7 @@ func (c *sourceChanges) addDelta(w *window, d *choice.Delta) bool {
 }
 
 // matchesProved says whether a version of a counted row meets the query's conditions and its rule.
-func (w *window) matchesProved(v choice.Version) query.Truth {
+func (w *entryWindow) matchesProved(v choice.Version) query.Truth {
 	if v.Row == nil {
 		return query.False
 	}

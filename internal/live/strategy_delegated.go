@@ -10,6 +10,8 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/live/nest"
+	"github.com/tidewire/tidewire/internal/live/ties"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 )
@@ -20,7 +22,7 @@ import (
 // The feed only removes rows and names keys: every value that is shown was read under the role. A
 // changed row that meets the query's where is read by its key ([lookup]). A change of a table that
 // the policies, the subqueries or the includes read causes a read of the results that it may
-// concern ([delegates]), or a lookup of the rows that are tied to it ([tie]).
+// concern ([delegates]), or a lookup of the rows that are tied to it ([ties.Tie]).
 type delegated struct{ plain }
 
 // delegation is what the [delegated] strategy keeps with a plan.
@@ -42,8 +44,8 @@ func newDelegation(s *secured, q *query.Query) (*delegation, error) {
 	d := &delegation{config: s.view.Set.Config, watched: slices.Clone(s.depends), expected: slices.Clone(s.unfollowed)}
 	d.ruled = nest.RuledColumns{}
 	d.outdated = s.view.Set.Outdated
-	for i := range d.watched {
-		d.watched[i].ties = tiesFor(q, d.watched[i], s.searchable)
+	for i, w := range d.watched {
+		d.watched[i].ties = ties.Place(q, w.table, w.ties, s.searchable)
 	}
 	for _, entity := range s.entities {
 		if s.view.Evaluates(entity) {
@@ -66,7 +68,9 @@ func newDelegation(s *secured, q *query.Query) (*delegation, error) {
 			if source.Own {
 				d.watchInclude(s, n)
 			} else {
-				d.watched = append(d.watched, innerTableOf(q, n, source.Table))
+				w := dependencyOn(source.Table, nil)
+				w.tieTo(ties.OfJunction(q, n, source.Table))
+				d.watched = append(d.watched, w)
 			}
 		}
 	}
@@ -98,8 +102,8 @@ func (d *delegation) watchInclude(s *secured, n *query.Nested) {
 }
 
 // changesIncludes reports whether a hit of a transaction may change the includes of a window.
-func (h hit) changesIncludes(w *window, tx *feed.Tx) bool {
-	return h.kind == hitRelated && (h.tied.concern(w.tree) || w.tree.Concerns(tx))
+func (h hit) changesIncludes(w *entryWindow, tx *feed.Tx) bool {
+	return h.kind == hitRelated && (h.tied.Concern(w.tree) || w.tree.Concerns(tx))
 }
 
 // readContext returns the context for a snapshot in which the plan's statements run.
@@ -132,10 +136,10 @@ func (delegated) fileLocked(t *table, en *Entry) {
 	en.e.delegates.add(en)
 }
 
-func (delegated) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
+func (delegated) decide(en *Entry, w *entryWindow, j job, touches []window.Touch, missing gaps) ([]window.Touch, outcome) {
 	related := func(h hit) bool { return h.changesIncludes(w, j.tx) }
 	tied := func(h hit) bool { return h.kind == hitTied }
-	enters := func(t touch) bool { return t.img != nil && w.knows(t.img.row) }
+	enters := func(t window.Touch) bool { return t.Image != nil && w.Knows(t.Image.Row) }
 	switch {
 	case isDenied(en), related(j.hit), slices.ContainsFunc(j.more, related):
 		return nil, outcomeReread
@@ -144,7 +148,7 @@ func (delegated) decide(en *Entry, w *window, j job, touches []touch, missing ga
 			return nil, outcomeReread
 		}
 		return touches, outcomeApply
-	case !w.tree.Extensible() || en.ident.t.policy != nil || !w.q.AsRole():
+	case !w.tree.Extensible() || en.ident.t.policy != nil || !w.Query.AsRole():
 		return nil, outcomeReread
 	}
 	return nil, outcomeEvaluate

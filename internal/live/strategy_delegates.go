@@ -1,12 +1,14 @@
 package live
 
 import (
+	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/layout"
+	"github.com/tidewire/tidewire/internal/live/ties"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -21,7 +23,7 @@ type delegates struct {
 // delegate is what is kept of one entry.
 type delegate struct {
 	bounds   map[*query.Watch]*query.Bound // a watch without one matches every row
-	filters  map[*tie]tieFilter
+	filters  map[*ties.Tie]ties.Filter
 	releases []func() // end its need for old rows
 }
 
@@ -33,7 +35,7 @@ type watchedTable struct {
 	columns row.Mask
 	watch   *query.Watch // of watchedByQuery
 	// ties, unless nil, limit the results that a change of the first two kinds concerns.
-	ties []tie
+	ties []ties.Tie
 }
 
 type watchKind uint8
@@ -59,10 +61,58 @@ func dependencyOn(t *row.Table, columns []string) watchedTable {
 	return w
 }
 
+// tieTo gives a watched table its ties, for which it needs the old values of their columns.
+func (w *watchedTable) tieTo(all []ties.Tie) {
+	w.ties = all
+	for _, t := range all {
+		w.columns = w.columns.With(t.Index)
+	}
+}
+
+// tiesOf returns the ties of all of some tables.
+func tiesOf(watched []watchedTable) (all []ties.Tie) {
+	for _, w := range watched {
+		all = append(all, w.ties...)
+	}
+	return all
+}
+
+// describeTies says what a change of each table costs that the policies or the subqueries of
+// includes read, and how to avoid a read of all results.
+func describeTies(watched []watchedTable) (lines []string) {
+	add := func(w watchedTable, effect string) {
+		line := fmt.Sprintf("row security: a change of %s %s", w.table.Identity(), effect)
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	untied := map[row.Name]bool{}
+	for _, w := range watched {
+		if w.ties == nil && (w.kind == watchedWhole || w.kind == watchedColumns) {
+			untied[w.table.Identity()] = true
+			add(w, "rereads all results; to avoid that, read it only in policies, "+
+				"and each time compare one of its columns with the user (m.user_id = auth.uid()) "+
+				"or with a column by which the query filters or joins (r.id = messages.room_id)")
+		}
+	}
+	for _, w := range watched {
+		if untied[w.table.Identity()] {
+			continue
+		}
+		for _, t := range w.ties {
+			add(w, t.Describe())
+		}
+	}
+	return lines
+}
+
 // add files an entry under its present plan. The caller holds the table's mu.
 func (d *delegates) add(en *Entry) {
 	p := en.plan
-	filed := &delegate{bounds: map[*query.Watch]*query.Bound{}, filters: map[*tie]tieFilter{}}
+	filed := &delegate{
+		bounds:  map[*query.Watch]*query.Bound{},
+		filters: map[*ties.Tie]ties.Filter{},
+	}
 	identity := p.delegation.config.Identity(en.actor)
 	for _, w := range p.delegation.watched {
 		if w.table.Schema == "" { // a named set, whose tables have watches of their own
@@ -76,10 +126,10 @@ func (d *delegates) add(en *Entry) {
 	for _, w := range p.delegation.watched {
 		for i, t := range w.ties {
 			bound := en.bound
-			if t.watch != nil {
-				bound = filed.bounds[t.watch]
+			if t.Watch != nil {
+				bound = filed.bounds[t.Watch]
 			}
-			filed.filters[&w.ties[i]] = t.filterOf(bound, identity)
+			filed.filters[&w.ties[i]] = t.FilterOf(bound, identity)
 		}
 	}
 	d.remove(en)
@@ -138,7 +188,7 @@ type effect struct {
 	altered bool // a change did not fit the description of its table
 	related bool // it has changed the table of an include
 	rows    []watchedRow
-	tied    tiedValues
+	tied    ties.Values
 }
 
 // watchedRow is a version of a changed row in a table of a subquery.
@@ -187,8 +237,8 @@ func (e *effect) note(w watchedTable, op feed.Op, old, now row.Row) {
 // noteDependency notes a change that the policies may read. Unless both of its versions have the
 // values of all ties, it concerns all results.
 func (e *effect) noteDependency(w watchedTable, op feed.Op, old, now row.Row) {
-	oldIsTied := op == feed.Insert || e.tied.add(w.ties, old)
-	newIsTied := op == feed.Delete || e.tied.add(w.ties, now)
+	oldIsTied := op == feed.Insert || e.tied.Add(w.ties, old)
+	newIsTied := op == feed.Delete || e.tied.Add(w.ties, now)
 	e.all = e.all || w.ties == nil || !oldIsTied || !newIsTied
 }
 
@@ -210,18 +260,18 @@ func (d *delegates) concernedBy(tx *feed.Tx) (all []concerned) {
 	defer d.mu.Unlock()
 	for p, entries := range d.byPlan {
 		effect := p.delegation.effectOf(tx)
-		if !effect.all && !effect.related && len(effect.rows) == 0 && effect.tied.byTie == nil {
+		if !effect.all && !effect.related && len(effect.rows) == 0 && effect.tied.IsEmpty() {
 			continue
 		}
 		tied := new(effect.tied)
-		related := effect.related || tied.reachIncludes()
+		related := effect.related || tied.ReachIncludes()
 		for en, filed := range entries {
-			byTies := effect.tied.hitFor(filed)
-			if effect.all || byTies == hitReread || slices.ContainsFunc(effect.rows, filed.watches) {
+			byTies := effect.tied.EffectOn(filed.filters)
+			if effect.all || byTies == ties.Reread || slices.ContainsFunc(effect.rows, filed.watches) {
 				all = append(all, concerned{en, p.table, hit{kind: hitReread}, effect.altered})
 				continue
 			}
-			if byTies == hitTied {
+			if byTies == ties.LookUp {
 				all = append(all, concerned{en, p.table, hit{kind: hitTied, rareHit: &rareHit{tied: tied}}, false})
 			}
 			if related {
@@ -246,7 +296,7 @@ func (d *delegates) commit(tx *feed.Tx, touched []*Entry) []*Entry {
 			touched = m.touched
 		}
 		c.table.mu.Unlock()
-		if c.hit.kind != hitRelated || c.hit.tied.reachIncludes() { // it may revoke rows, and memory cannot tell
+		if c.hit.kind != hitRelated || c.hit.tied.ReachIncludes() { // it may revoke rows, and memory cannot tell
 			c.en.hurry()
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/live/depend"
 	"github.com/tidewire/tidewire/internal/live/gate"
 	"github.com/tidewire/tidewire/internal/live/nest"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -103,9 +104,9 @@ func (d *dependent) fileLocked(*table, *Entry) {}
 
 // decide says whether memory can apply a job, or what has to be read for it. In place of a whole
 // read, it first asks the database whether the changed rows match at all, where that is possible.
-func (d *dependent) decide(en *Entry, w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
+func (d *dependent) decide(en *Entry, w *entryWindow, j job, touches []window.Touch, missing gaps) ([]window.Touch, outcome) {
 	touches, needs := d.decideInMemory(w, j, touches, missing)
-	if needs == outcomeReread && len(unsearched(w.q, en.ident.text, j)) > 0 {
+	if needs == outcomeReread && len(unsearched(w.Query, en.ident.text, j)) > 0 {
 		d.fetch.found = noGroups
 		return nil, outcomeFetch
 	}
@@ -114,7 +115,7 @@ func (d *dependent) decide(en *Entry, w *window, j job, touches []touch, missing
 
 // decideInMemory asks for a whole read if the job lacks changes of includes, or if the inner rows
 // cannot decide a changed row.
-func (d *dependent) decideInMemory(w *window, j job, touches []touch, missing gaps) ([]touch, outcome) {
+func (d *dependent) decideInMemory(w *entryWindow, j job, touches []window.Touch, missing gaps) ([]window.Touch, outcome) {
 	switch {
 	case missing.has(gapCells), !w.tree.Chooses() && !w.decides(touches):
 		return nil, outcomeReread
@@ -128,7 +129,7 @@ func (d *dependent) decideInMemory(w *window, j job, touches []touch, missing ga
 func (d *dependent) rereadAtLocked(en *Entry) int64 { return en.debouncedLocked() }
 
 // revokeLocked returns the window to show while a read is late, or nil if no row has been revoked.
-func (d *dependent) revokeLocked(en *Entry) *window {
+func (d *dependent) revokeLocked(en *Entry) *entryWindow {
 	if d.revoke == nil {
 		return nil
 	}
@@ -365,8 +366,8 @@ func (d *dependent) missLocked(en *Entry, jobs ...job) {
 	for _, j := range jobs {
 		d.lostProofs = d.lostProofs || j.mayUncount()
 		for _, h := range append([]hit{j.hit}, j.more...) {
-			if h.img != nil && (len(d.missed) < maxMissed || en.held(h.img.key) != nil) {
-				d.missed[nest.RowID{Key: h.img.key}] = h.img.row
+			if h.img != nil && (len(d.missed) < maxMissed || en.held(h.img.Key) != nil) {
+				d.missed[nest.RowID{Key: h.img.Key}] = h.img.Row
 			}
 		}
 	}
@@ -380,9 +381,9 @@ func (d *dependent) missLocked(en *Entry, jobs ...job) {
 
 // denies reports whether the inner rows exclude a row. A row in the window has passed them already,
 // unless a column of the conditions has changed.
-func (w *window) denies(img *image) bool {
-	held := w.get(img.key)
-	return (held == nil || w.q.Filter.Differs(held.row, img.row)) && w.sets.Match(img.row) == query.False
+func (w *entryWindow) denies(img *window.Image) bool {
+	held := w.Get(img.Key)
+	return (held == nil || w.Query.Filter.Differs(held.Row, img.Row)) && w.sets.Match(img.Row) == query.False
 }
 
 // rerouteLocked puts an entry into the table's index under the values that its inner rows allow,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/storage/postgres"
@@ -56,7 +57,7 @@ func overTasks(t testing.TB, o Options, rows string) (e *Engine, exec func(sql s
 func TestResultsShareEqualRowsWithIncludes(t *testing.T) {
 	testenv.Slow(t)
 	e, exec := overTasks(t, Options{}, "INSERT INTO members VALUES (1, 1), (2, 1); INSERT INTO tasks VALUES (1, 1, ''); INSERT INTO notes VALUES (1, 1, NULL)")
-	firstRow := func(user int) *image {
+	firstRow := func(user int) *window.Image {
 		if err := e.CatchUp(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +67,7 @@ func TestResultsShareEqualRowsWithIncludes(t *testing.T) {
 		}
 		en.logMu.Lock()
 		defer en.logMu.Unlock()
-		return en.win.slots[0].img
+		return en.win.Slots[0].Image
 	}
 	for _, step := range []struct {
 		sql    string
@@ -79,7 +80,7 @@ func TestResultsShareEqualRowsWithIncludes(t *testing.T) {
 	} {
 		exec(step.sql)
 		if a, b := firstRow(1), firstRow(2); (a == b) != step.shared {
-			t.Errorf("%s: %s and %s are shared: %v, want %v", step.sql, a.json, b.json, a == b, step.shared)
+			t.Errorf("%s: %s and %s are shared: %v, want %v", step.sql, a.Object(), b.Object(), a == b, step.shared)
 		}
 	}
 }

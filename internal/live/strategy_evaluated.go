@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -17,7 +18,7 @@ import (
 // [Options.Debounce].
 type evaluated struct{ plain }
 
-func (evaluated) decide(_ *Entry, w *window, _ job, touches []touch, missing gaps) ([]touch, outcome) {
+func (evaluated) decide(_ *Entry, w *entryWindow, _ job, touches []window.Touch, missing gaps) ([]window.Touch, outcome) {
 	if missing.has(gapCells) || !w.decides(touches) {
 		return nil, outcomeEvaluate
 	}
@@ -50,32 +51,34 @@ func (rd *reading) evaluateQueuedLocked() {
 func (evaluated) reversible() bool { return false }
 
 // decides reports whether the window of a re-run query can apply touches without the database.
-func (w *window) decides(touches []touch) bool {
-	undecided := func(t touch) bool { return w.enters(t) && !w.matches(w.get(t.key), t.img) }
+func (w *entryWindow) decides(touches []window.Touch) bool {
+	undecided := func(t window.Touch) bool {
+		return w.enters(t) && !w.matches(w.Get(t.Key), t.Image)
+	}
 	return !slices.ContainsFunc(touches, undecided) && w.places(touches)
 }
 
 // places reports whether memory knows where the rows of touches belong, and enough rows are left.
-func (w *window) places(touches []touch) bool {
-	left := len(w.slots)
+func (w *entryWindow) places(touches []window.Touch) bool {
+	left := len(w.Slots)
 	for _, t := range touches {
-		held := w.get(t.key)
+		held := w.Get(t.Key)
 		switch {
-		case t.img == nil || !w.knows(t.img.row):
+		case t.Image == nil || !w.Knows(t.Image.Row):
 			if held != nil {
 				left--
 			}
-		case w.q.Order == nil && (held == nil || !w.q.SameOrder(held.row, t.img.row)):
+		case w.Query.Order == nil && (held == nil || !w.Query.SameOrder(held.Row, t.Image.Row)):
 			return false
 		}
 	}
-	return w.complete || left >= w.limit
+	return w.Complete || left >= w.Limit
 }
 
 // matches reports whether img, which passed [query.Bound.Match], is certain to match. held is the
 // window's version of the row, or nil.
-func (w *window) matches(held, img *image) bool {
-	return held != nil && !w.q.Filter.Differs(held.row, img.row) || w.q.ExactFilter() || w.sets != nil && w.sets.Match(img.row) == query.True
+func (w *entryWindow) matches(held, img *window.Image) bool {
+	return held != nil && !w.Query.Filter.Differs(held.Row, img.Row) || w.Query.ExactFilter() || w.sets != nil && w.sets.Match(img.Row) == query.True
 }
 
 // awaitEvaluationLocked puts back a job that only the database can decide, and asks for an
@@ -98,12 +101,12 @@ func (en *Entry) awaitEvaluationLocked(j job) {
 // transactions, and has the database filter and sort the values of the rows. As it reads no table,
 // the result is exactly the state after the last of these transactions.
 type evaluation struct {
-	win  *window // does not change, because the entry is blocked
+	win  *entryWindow // does not change, because the entry is blocked
 	jobs []job
 
-	kept   []*image // in the result without asking
-	asked  []*image // a nil image stands for the window's boundary
-	answer int      // the index of the statement
+	kept   []*window.Image // in the result without asking
+	asked  []*window.Image // a nil image stands for the window's boundary
+	answer int             // the index of the statement
 }
 
 // prepare returns the rows to ask about. ok is false if the whole result has to be read.
@@ -122,32 +125,32 @@ func (ev *evaluation) prepare(rd *reading) (rows []query.Candidate, ok bool) {
 	if missing != 0 {
 		return nil, false
 	}
-	if n := len(w.slots) + len(touches) + 1; w.q.Order == nil {
-		ev.asked, rows = make([]*image, 0, n), make([]query.Candidate, 0, n)
+	if n := len(w.Slots) + len(touches) + 1; w.Query.Order == nil {
+		ev.asked, rows = make([]*window.Image, 0, n), make([]query.Candidate, 0, n)
 	}
-	add := func(img *image, matches bool) {
-		if matches && w.q.Order != nil {
+	add := func(img *window.Image, matches bool) {
+		if matches && w.Query.Order != nil {
 			ev.kept = append(ev.kept, img)
 			return
 		}
-		ev.asked, rows = append(ev.asked, img), append(rows, query.Candidate{Row: img.row, Matches: matches})
+		ev.asked, rows = append(ev.asked, img), append(rows, query.Candidate{Row: img.Row, Matches: matches})
 	}
 	touched := make(map[row.Value]bool, len(touches))
 	for _, t := range touches {
-		touched[t.key] = true
+		touched[t.Key] = true
 	}
-	for _, s := range w.slots {
-		if !touched[s.img.key] {
-			add(s.img, true)
+	for _, s := range w.Slots {
+		if !touched[s.Image.Key] {
+			add(s.Image, true)
 		}
 	}
 	for _, t := range touches {
-		if t.img != nil && w.knows(t.img.row) {
-			add(t.img, w.matches(w.get(t.key), t.img))
+		if t.Image != nil && w.Knows(t.Image.Row) {
+			add(t.Image, w.matches(w.Get(t.Key), t.Image))
 		}
 	}
-	if w.q.Order == nil && !w.complete {
-		ev.asked, rows = append(ev.asked, nil), append(rows, query.Candidate{Row: w.boundary, Matches: true})
+	if w.Query.Order == nil && !w.Complete {
+		ev.asked, rows = append(ev.asked, nil), append(rows, query.Candidate{Row: w.Boundary, Matches: true})
 	}
 	return rows, true
 }
@@ -155,7 +158,7 @@ func (ev *evaluation) prepare(rd *reading) (rows []query.Candidate, ok bool) {
 // resolve makes the result from the database's answer. It reports whether enough rows are left.
 func (ev *evaluation) resolve(rd *reading, answer []int) bool {
 	w, res := ev.win, rd.res
-	res.images, res.complete, res.boundary = slices.Grow(ev.kept, len(answer)), w.complete, w.boundary
+	res.images, res.complete, res.boundary = slices.Grow(ev.kept, len(answer)), w.Complete, w.Boundary
 	for _, n := range answer {
 		if ev.asked[n-1] == nil { // unknown rows may precede the rest
 			break
@@ -168,13 +171,15 @@ func (ev *evaluation) resolve(rd *reading, answer []int) bool {
 // closeEvaluation sorts and trims the rows of an evaluation, and reports whether enough are left.
 func (rd *reading) closeEvaluation() bool {
 	w, res := rd.evaluation.win, rd.res
-	if order := w.q.Order; order != nil {
-		slices.SortFunc(res.images, func(a, b *image) int { return order.Compare(a.row, b.row) })
+	if order := w.Query.Order; order != nil {
+		slices.SortFunc(res.images, func(a, b *window.Image) int {
+			return order.Compare(a.Row, b.Row)
+		})
 	}
-	if w.limit > 0 && len(res.images) > rd.want {
-		res.images, res.complete, res.boundary = res.images[:rd.want], false, res.images[rd.want-1].row
+	if w.Limit > 0 && len(res.images) > rd.want {
+		res.images, res.complete, res.boundary = res.images[:rd.want], false, res.images[rd.want-1].Row
 	}
-	return res.complete || len(res.images) >= w.limit
+	return res.complete || len(res.images) >= w.Limit
 }
 
 // evaluatePause is how long a query's results are read whole after an evaluation has failed.

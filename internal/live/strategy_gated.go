@@ -52,7 +52,7 @@ func (kind gated) missLocked(en *Entry, jobs ...job) {
 	kind.strategy.missLocked(en, jobs...)
 }
 
-func (kind gated) revokeLocked(en *Entry) *window {
+func (kind gated) revokeLocked(en *Entry) *entryWindow {
 	d := kind.viewer.inner
 	if d.revoke == nil {
 		return nil
@@ -71,14 +71,14 @@ func (kind gated) revokeLocked(en *Entry) *window {
 		return nil
 	case now.closesGate:
 		return closed
-	case now.checks != nil && en.read.blocked() && w.q == en.plan.q:
+	case now.checks != nil && en.read.blocked() && w.Query == en.plan.q:
 		kind.viewer.revoking = now.checks // Filtering takes a lock that comes before the entry's.
 		return w
 	}
 	return nil
 }
 
-func (kind gated) showRevoked(en *Entry, next *window) {
+func (kind gated) showRevoked(en *Entry, next *entryWindow) {
 	v := kind.viewer
 	v.publishing.Lock()
 	defer v.publishing.Unlock()
@@ -89,7 +89,7 @@ func (kind gated) showRevoked(en *Entry, next *window) {
 	} else {
 		v.shows = view{}
 	}
-	if outdated != nil && next.showsSame(en.win) {
+	if outdated != nil && next.ShowsSame(&en.win.Window) {
 		return
 	}
 	kind.strategy.showRevoked(en, next)

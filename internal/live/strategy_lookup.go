@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/live/batch"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -51,9 +52,9 @@ func newLookup(rd *reading) *lookup {
 		for _, h := range append([]hit{j.hit}, j.more...) {
 			switch {
 			case h.mayAdd():
-				l.changed[h.img.key] = h.img.row
+				l.changed[h.img.Key] = h.img.Row
 			case h.kind == hitGone:
-				l.changed[h.img.key] = nil
+				l.changed[h.img.Key] = nil
 			case h.kind == hitTied:
 				l.noteTied(h.tied)
 			case h.kind != hitRelated || h.changesIncludes(rd.evaluation.win, j.tx):
@@ -113,16 +114,16 @@ func selectByKeys(b *query.Bound, rows []row.Row) feed.Select {
 func (l *lookup) take(found []row.Row, copies *batch.Copies) {
 	rd, w := l.rd, l.rd.evaluation.win
 	for _, r := range found {
-		r = copies.Share(w.q.Table, r)
-		key := w.q.Table.KeyOf(r)
-		held := w.get(key)
-		movesUnordered := w.q.Order == nil && (held == nil || !w.q.SameOrder(held.row, r))
-		if movesUnordered || !agrees(w.q.Reads, l.changed[key], r) {
+		r = copies.Share(w.Query.Table, r)
+		key := w.Query.Table.KeyOf(r)
+		held := w.Get(key)
+		movesUnordered := w.Query.Order == nil && (held == nil || !w.Query.SameOrder(held.Row, r))
+		if movesUnordered || !agrees(w.Query.Reads, l.changed[key], r) {
 			l.undecided = true
 			rd.res.images = nil
 			return
 		}
-		if w.knows(r) {
+		if w.Knows(r) {
 			rd.res.images = append(rd.res.images, rd.plan.imageOfRead(r))
 		}
 	}
@@ -135,9 +136,9 @@ func (l *lookup) resolve() bool {
 	if l.undecided || rd.err != nil {
 		return false
 	}
-	fresh := map[row.Value]*image{}
+	fresh := map[row.Value]*window.Image{}
 	for _, img := range res.images {
-		fresh[img.key] = img
+		fresh[img.Key] = img
 	}
 	res.images = nil
 	switch {
@@ -146,10 +147,10 @@ func (l *lookup) resolve() bool {
 	case w.tree != nil:
 		res.tree.Extend(w.tree)
 	}
-	for _, s := range w.slots {
-		key := s.img.key
+	for _, s := range w.Slots {
+		key := s.Image.Key
 		if _, changed := l.changed[key]; !changed {
-			res.images = append(res.images, s.img)
+			res.images = append(res.images, s.Image)
 		} else if fresh[key] != nil {
 			res.images = append(res.images, fresh[key])
 			delete(fresh, key)
@@ -158,7 +159,7 @@ func (l *lookup) resolve() bool {
 	for _, img := range fresh {
 		res.images = append(res.images, img)
 	}
-	res.complete, res.boundary = w.complete, w.boundary
+	res.complete, res.boundary = w.Complete, w.Boundary
 	return rd.closeEvaluation()
 }
 

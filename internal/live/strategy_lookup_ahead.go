@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/live/window"
 )
 
 // A [lookup] combines rows of its snapshot with a window that follows the feed. That is one state
@@ -33,7 +34,7 @@ func (l *lookup) isOvertaken() bool {
 
 	// Most actors cannot see a given row, and must not read all of theirs whenever it changes twice
 	// in quick succession. If nothing shows before the next lookup, that one finds the right state.
-	shows := !slices.EqualFunc(w.slots, res.images, func(s slot, img *image) bool { return s.img == img })
+	shows := !slices.EqualFunc(w.Slots, res.images, func(s window.Slot, img *window.Image) bool { return s.Image == img })
 	affected := false
 	for _, j := range later {
 		if !j.coveredBy(res.lead.snapshot) {
@@ -41,7 +42,7 @@ func (l *lookup) isOvertaken() bool {
 		}
 		for _, h := range append([]hit{j.hit}, j.more...) {
 			affected = affected || l.mayBeAffected(h, j.tx)
-			shows = shows || h.img != nil && w.get(h.img.key) != nil
+			shows = shows || h.img != nil && w.Get(h.img.Key) != nil
 		}
 	}
 	return affected && shows
@@ -52,11 +53,11 @@ func (l *lookup) mayBeAffected(h hit, tx *feed.Tx) bool {
 	switch {
 	case h.kind == hitRelated:
 		tree := l.rd.res.tree
-		return h.tied.concern(tree) || tree.Concerns(tx)
+		return h.tied.Concern(tree) || tree.Concerns(tx)
 	case l.tied != nil: // No hit tells of a tied row that was deleted before the search.
 		return true
 	case h.mayAdd(), h.kind == hitGone:
-		_, changedBefore := l.changed[h.img.key]
+		_, changedBefore := l.changed[h.img.Key]
 		return changedBefore
 	}
 	return true

@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/rowstream"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/live/ties"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -45,14 +46,12 @@ func (c tiedCells) has(r row.Row) bool {
 }
 
 // noteTied adds the values of a hit to those whose rows the lookup checks.
-func (l *lookup) noteTied(v *tiedValues) {
+func (l *lookup) noteTied(v *ties.Values) {
 	if l.tied == nil {
 		l.tied = tiedCells{}
 	}
-	for t, values := range v.byTie {
-		if t.findable {
-			l.tied.add(t.rowColumn, values)
-		}
+	for column, values := range v.Findable {
+		l.tied.add(column, values)
 	}
 }
 
@@ -61,19 +60,19 @@ func (l *lookup) noteTied(v *tiedValues) {
 func (l *lookup) askTied(stored []row.Row) {
 	w := l.rd.evaluation.win
 	ask := func(r, held row.Row) {
-		key := w.q.Table.KeyOf(r)
+		key := w.Query.Table.KeyOf(r)
 		if _, known := l.changed[key]; !known {
 			l.changed[key] = held
 			l.asked = append(l.asked, r)
 		}
 	}
-	for _, s := range w.slots {
-		if l.tied.has(s.img.row) {
-			ask(s.img.row, s.img.row)
+	for _, s := range w.Slots {
+		if l.tied.has(s.Image.Row) {
+			ask(s.Image.Row, s.Image.Row)
 		}
 	}
 	for _, r := range stored {
-		if l.tied.has(r) && w.knows(r) && l.rd.bound.Match(r) == query.True {
+		if l.tied.has(r) && w.Knows(r) && l.rd.bound.Match(r) == query.True {
 			ask(r, nil)
 		}
 	}
@@ -109,9 +108,6 @@ func (r *reads) findTied(ctx context.Context, s feed.Snapshot, lookups []*lookup
 	return nil
 }
 
-// arrayTypes has a type that holds each value which a tie may give to a column.
-var arrayTypes = map[row.Kind]string{row.Int: "bigint[]", row.UUID: "uuid[]", row.Text: "text[]"}
-
 var inArrayElement = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
 // selectTied returns the statement that selects one more than maxTiedRows of the tied rows.
@@ -125,7 +121,7 @@ func selectTied(q *query.Query, cells tiedCells) feed.Select {
 		}
 		args = append(args, "{"+strings.Join(elements, ",")+"}")
 		c := q.Table.Columns[column]
-		tests = append(tests, sqltext.Quote(c.Name)+" = ANY ($"+strconv.Itoa(len(args))+"::"+arrayTypes[c.Type.Kind]+")")
+		tests = append(tests, sqltext.Quote(c.Name)+" = ANY ($"+strconv.Itoa(len(args))+"::"+ties.ArrayType(c.Type.Kind)+")")
 	}
 	sql := selectReadColumns(q) + " WHERE " + strings.Join(tests, " OR ") + " LIMIT " + strconv.Itoa(maxTiedRows+1)
 	return feed.Select{Table: q.Table, SQL: sql, Args: args}

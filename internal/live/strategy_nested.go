@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/nest"
+	"github.com/tidewire/tidewire/internal/live/window"
 )
 
 // This file connects entries to the store of includes, which package nest describes.
@@ -74,10 +75,10 @@ func (e *Engine) countDraft(d *nest.Draft) {
 	e.stats.rowsRead.Add(uint64(d.Rows))
 }
 
-func rowsOfImages(images []*image) []row.Row {
+func rowsOfImages(images []*window.Image) []row.Row {
 	rows := make([]row.Row, len(images))
 	for i, img := range images {
-		rows[i] = img.row
+		rows[i] = img.Row
 	}
 	return rows
 }
@@ -97,7 +98,7 @@ func (rd *reading) nest() {
 			return
 		}
 		rd.res.images[i] = img
-		bytes += rd.res.images[i].size
+		bytes += rd.res.images[i].Size
 		if bytes > most {
 			exceeded = fmt.Sprintf("more than %d bytes", most)
 		}
@@ -112,12 +113,12 @@ func (rd *reading) nest() {
 
 // nestedImage returns a row with its includes. It has no projection, and is shared only where the
 // JSON is equal.
-func nestedImage(tree *nest.Tree, plain *image) (img *image, filtered nest.Filtered) {
+func nestedImage(tree *nest.Tree, plain *window.Image) (img *window.Image, filtered nest.Filtered) {
 	if !tree.HasIncludes() {
 		return plain, nest.Whole
 	}
-	rendered, filtered := tree.Render(plain.row)
-	return plain.withIncludes(rendered), filtered
+	rendered, filtered := tree.Render(plain.Row)
+	return plain.WithIncludes(rendered), filtered
 }
 
 // commitIncludesLocked applies a transaction to the store, after it was matched with the rows of
@@ -142,7 +143,7 @@ func (d *dependent) matchedLocked() {
 	}
 	for _, h := range append([]hit{en.hit}, en.more...) {
 		if h.mayAdd() {
-			d.lease.Hold(h.img.row, h.inserted)
+			d.lease.Hold(h.img.Row, h.inserted)
 		}
 	}
 }
@@ -209,7 +210,7 @@ func (d *dependent) holdReplayed() {
 	var entering []row.Row
 	for _, h := range append([]hit{en.hit}, en.more...) {
 		if en.touched && h.mayAdd() {
-			entering = append(entering, h.img.row)
+			entering = append(entering, h.img.Row)
 		}
 	}
 	d.lease.HoldLate(entering)
@@ -236,7 +237,7 @@ func updates(jobs ...job) (all []*nest.Update) {
 
 // nest applies a job to the includes, and returns the touches with the rows that change through
 // them. With another outcome than outcomeApply, the includes are unchanged.
-func (d *dependent) nest(w *window, j job, touches []touch) ([]touch, outcome) {
+func (d *dependent) nest(w *entryWindow, j job, touches []window.Touch) ([]window.Touch, outcome) {
 	en := d.en
 	if w.tree.NeedsTrim() {
 		d.trimIncludes(w, j)
@@ -289,12 +290,12 @@ func (d *dependent) nest(w *window, j job, touches []touch) ([]touch, outcome) {
 }
 
 // awaitGroups says what a job needs before the rows that it brings can be rendered.
-func (d *dependent) awaitGroups(w *window, j job, touches []touch) outcome {
+func (d *dependent) awaitGroups(w *entryWindow, j job, touches []window.Touch) outcome {
 	unready := []*nest.Group{}
 	for _, t := range touches {
 		known := true
 		if w.enters(t) {
-			unready, known = w.tree.Unready(unready, t.img.row)
+			unready, known = w.tree.Unready(unready, t.Image.Row)
 		}
 		if !known {
 			return outcomeReread
@@ -309,44 +310,44 @@ func (d *dependent) awaitGroups(w *window, j job, touches []touch) outcome {
 
 // render gives the rows of touches their includes. hides means that the checks may have taken
 // something from a held row. ok is false if the result has to be read.
-func (d *dependent) render(w *window, touches []touch) (hides, ok bool) {
+func (d *dependent) render(w *entryWindow, touches []window.Touch) (hides, ok bool) {
 	en := d.en
 	room := en.e.opts.MaxEntryBytes
 	for i, t := range touches {
 		if !w.enters(t) {
 			continue
 		}
-		img, filtered := nestedImage(w.tree, t.img)
+		img, filtered := nestedImage(w.tree, t.Image)
 		if filtered >= nest.Lacking {
 			d.fallBack()
 			return false, false
 		}
-		room -= img.size
+		room -= img.Size
 		if room < 0 {
 			return false, false
 		}
 		hides = hides || filtered == nest.Reduced && w.holdsOtherThan(img)
-		touches[i].img = en.holders.add(en, img) // shares it with other results
-		en.holders.remove(en, t.key)
-		if held := w.get(t.key); en.e.opts.Edits && touches[i].img.lacksEditFrom(held) {
-			touches[i].img.noteEdit(held, w.tree.Edit(held.row, img.row))
+		touches[i].Image = en.holders.add(en, img) // shares it with other results
+		en.holders.remove(en, t.Key)
+		if held := w.Get(t.Key); en.e.opts.Edits && touches[i].Image.LacksEditFrom(held) {
+			touches[i].Image.NoteEdit(held, w.tree.Edit(held.Row, img.Row))
 		}
 	}
 	return hides, true
 }
 
 // holdsOtherThan reports whether the window has the same row with other includes.
-func (w *window) holdsOtherThan(img *image) bool {
-	held := w.get(img.key)
-	return held != nil && !bytes.Equal(held.json, img.json)
+func (w *entryWindow) holdsOtherThan(img *window.Image) bool {
+	held := w.Get(img.Key)
+	return held != nil && !bytes.Equal(held.Object(), img.Object())
 }
 
 // withChanged appends the untouched rows whose includes have changed.
-func (w *window) withChanged(touches []touch) []touch {
+func (w *entryWindow) withChanged(touches []window.Touch) []window.Touch {
 	own := touches
-	for _, s := range w.slots {
-		if w.tree.Changed(s.img.row) && !slices.ContainsFunc(own, func(t touch) bool { return t.key == s.img.key }) {
-			touches = append(touches, touch{s.img.key, s.img})
+	for _, s := range w.Slots {
+		if w.tree.Changed(s.Image.Row) && !slices.ContainsFunc(own, func(t window.Touch) bool { return t.Key == s.Image.Key }) {
+			touches = append(touches, window.Touch{Key: s.Image.Key, Image: s.Image})
 		}
 	}
 	return touches
@@ -354,11 +355,11 @@ func (w *window) withChanged(touches []touch) []touch {
 
 // trimIncludes releases the groups of the rows that have left a window. The worker is about to
 // apply a job to it.
-func (d *dependent) trimIncludes(w *window, next job) {
+func (d *dependent) trimIncludes(w *entryWindow, next job) {
 	en := d.en
-	rows := make([]row.Row, len(w.slots))
-	for i, s := range w.slots {
-		rows[i] = s.img.row
+	rows := make([]row.Row, len(w.Slots))
+	for i, s := range w.Slots {
+		rows[i] = s.Image.Row
 	}
 	en.e.dependents.mu.Lock()
 	defer en.e.dependents.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -24,7 +25,9 @@ func (plain) fileLocked(t *table, en *Entry) { t.index.Add(en, &en.postings, en.
 
 func (plain) matchedLocked() {}
 
-func (plain) decide(_ *Entry, _ *window, _ job, touches []touch, _ gaps) ([]touch, outcome) {
+func (plain) decide(
+	_ *Entry, _ *entryWindow, _ job, touches []window.Touch, _ gaps,
+) ([]window.Touch, outcome) {
 	return touches, outcomeApply
 }
 
@@ -40,9 +43,9 @@ func (plain) rereadAtLocked(*Entry) int64 { return 0 }
 
 func (plain) refill(en *Entry) { en.rereadAfter(0) }
 
-func (plain) revokeLocked(*Entry) *window { return nil }
+func (plain) revokeLocked(*Entry) *entryWindow { return nil }
 
-func (plain) showRevoked(*Entry, *window) {}
+func (plain) showRevoked(*Entry, *entryWindow) {}
 
 func (plain) auditLocked() {}
 
@@ -57,7 +60,9 @@ func (plain) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBatch) 
 	})
 }
 
-func (plain) advance(en *Entry, w *window, res *result, bound *query.Bound) (*window, gaps) {
+func (plain) advance(
+	en *Entry, w *entryWindow, res *result, bound *query.Bound,
+) (*entryWindow, gaps) {
 	var all gaps
 	for _, j := range res.captured {
 		if res.fence.Includes(j.tx) {
@@ -65,7 +70,7 @@ func (plain) advance(en *Entry, w *window, res *result, bound *query.Bound) (*wi
 		}
 		touches, missing := en.touches(nil, w, j, bound)
 		all |= missing
-		w.apply(touches, nil)
+		w.Apply(touches, nil)
 	}
 	return w, all
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/live/gate"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -140,8 +141,8 @@ func (rd *reading) keepsAllProofs() bool {
 		return rd.checks.HasRows()
 	}
 	sets := rd.tracker.Sets()
-	overflows := func(img *image) bool {
-		_, overflow := rd.includes.Tree.Match(sets, img.row)
+	overflows := func(img *window.Image) bool {
+		_, overflow := rd.includes.Tree.Match(sets, img.Row)
 		return overflow
 	}
 	return rd.checks.HasRows() && !slices.ContainsFunc(rd.res.images, overflows)

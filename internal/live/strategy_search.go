@@ -47,7 +47,7 @@ func unsearched(q *query.Query, input string, jobs ...job) searchedRows {
 	for _, j := range jobs {
 		for _, h := range append([]hit{j.hit}, j.more...) {
 			if h.mayAdd() && h.search == searchUnasked {
-				rows[h.img.key] = &searchedRow{h.img.row, searchMayHold}
+				rows[h.img.Key] = &searchedRow{h.img.Row, searchMayHold}
 			}
 		}
 	}
@@ -60,8 +60,8 @@ func unsearched(q *query.Query, input string, jobs ...job) searchedRows {
 // noteSearched gives the hits of a job the verdicts on their rows.
 func (j *job) noteSearched(rows searchedRows) {
 	note := func(h *hit) {
-		if h.mayAdd() && rows[h.img.key] != nil {
-			h.search = rows[h.img.key].verdict
+		if h.mayAdd() && rows[h.img.Key] != nil {
+			h.search = rows[h.img.Key].verdict
 		}
 	}
 	note(&j.hit)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -30,7 +31,7 @@ type sharing struct {
 	// gateTables are those that a gate and its checks read.
 	gateTables []*row.Table
 	// closed is what a closed gate shows.
-	closed *window
+	closed *entryWindow
 
 	mu        sync.Mutex    // guards below
 	lastReady chan struct{} // of the viewer that was made last
@@ -83,9 +84,9 @@ func newSharing(p *plan) *sharing {
 	if split.Shared.Aggregation() == nil {
 		shared.kind = dependentPlan
 	}
-	var none []*image
+	var none []*window.Image
 	if split.Empty != nil {
-		none = append(none, newImage(p.q, split.Empty))
+		none = append(none, window.NewImage(p.q, split.Empty))
 	}
 	closed := newWindow(p.q, none, true, nil)
 	closed.borrowed = true
@@ -120,7 +121,7 @@ type sharedVersion struct {
 	// seq counts the states. Several have the same version if they differ only in what checks read.
 	seq      uint64
 	version  uint64
-	win      *window      // has the shown rows alone
+	win      *entryWindow // has the shown rows alone
 	checked  *checkedRows // nil unless the viewers have checks
 	maxBytes int          // of a row
 	// undecided is that of the entry's [history].
@@ -134,11 +135,7 @@ func (v *sharedVersion) follows(previous *sharedVersion) bool {
 
 // versionOf returns the present state of an entry's own window, for viewers of a query.
 func versionOf(en *Entry, whole *query.Query) *sharedVersion {
-	w := en.win
-	shown := &window{
-		q: whole, borrowed: true, limit: w.limit, slots: slices.Clone(w.slots[:w.shown()]),
-		complete: w.limit == 0 || len(w.slots) < w.limit, sum: w.sum, jsonBytes: w.jsonBytes,
-	}
+	shown := &entryWindow{Window: en.win.ShownAs(whole), borrowed: true}
 	return &sharedVersion{version: en.version, win: shown, maxBytes: en.e.opts.MaxEntryBytes, undecided: en.undecided}
 }
 

@@ -2,11 +2,11 @@ package live
 
 import (
 	"bytes"
-	"slices"
 	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/nest"
+	"github.com/tidewire/tidewire/internal/live/window"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
@@ -27,28 +27,28 @@ type checkedRows struct {
 }
 
 type checkedRow struct {
-	img     *image
+	img     *window.Image
 	related nest.Related
 	// reduced is the row as the last viewer saw it that may not see all of it. Others mostly lack
 	// the same, and then share this image.
-	reduced atomic.Pointer[image]
+	reduced atomic.Pointer[window.Image]
 }
 
 // checkedRowsOf returns the rows of a window that owns its tree. It reuses those of the previous
 // version that are unchanged. previous may be nil.
-func checkedRowsOf(w *window, previous *checkedRows) *checkedRows {
+func checkedRowsOf(w *entryWindow, previous *checkedRows) *checkedRows {
 	known := map[row.Value]*checkedRow{}
 	if previous != nil {
 		known = make(map[row.Value]*checkedRow, len(previous.rows))
 		for _, r := range previous.rows {
-			known[r.img.key] = r
+			known[r.img.Key] = r
 		}
 	}
-	next := &checkedRows{q: w.q, rows: make([]*checkedRow, w.shown()), present: w.tree.Rules.Present}
-	for i, s := range w.slots[:w.shown()] {
-		r := known[s.img.key]
-		if r == nil || r.img != s.img || !w.tree.Has(r.img.row, r.related) {
-			r = &checkedRow{img: s.img, related: w.tree.Related(s.img.row)}
+	next := &checkedRows{q: w.Query, rows: make([]*checkedRow, w.Shown()), present: w.tree.Rules.Present}
+	for i, s := range w.Slots[:w.Shown()] {
+		r := known[s.Image.Key]
+		if r == nil || r.img != s.Image || !w.tree.Has(r.img.Row, r.related) {
+			r = &checkedRow{img: s.Image, related: w.tree.Related(s.Image.Row)}
 			next.fresh = append(next.fresh, r)
 		}
 		next.rows[i] = r
@@ -60,9 +60,9 @@ func checkedRowsOf(w *window, previous *checkedRows) *checkedRows {
 type view struct {
 	of    *sharedVersion
 	rules nest.Rules
-	win   *window
+	win   *entryWindow
 	// reduced has the rows of which the checks hide something. Without any, win is the version's.
-	reduced  map[*checkedRow]*image
+	reduced  map[*checkedRow]*window.Image
 	filtered nest.Filtered
 }
 
@@ -106,7 +106,7 @@ func (v view) next(version *sharedVersion) view {
 func (v *view) whole() bool { return len(v.reduced) == 0 }
 
 // hidesFrom reports whether the view may hide a part of a row that an earlier window showed.
-func (v *view) hidesFrom(earlier *window) bool {
+func (v *view) hidesFrom(earlier *entryWindow) bool {
 	for _, img := range v.reduced {
 		if earlier.holdsOtherThan(img) {
 			return true
@@ -118,15 +118,15 @@ func (v *view) hidesFrom(earlier *window) bool {
 func (v *view) decide(rows []*checkedRow) {
 	q := v.of.checked.q
 	for _, r := range rows {
-		related, filtered := r.related.Filter(q, r.img.row, &v.rules)
+		related, filtered := r.related.Filter(q, r.img.Row, &v.rules)
 		if filtered == nest.Whole {
 			continue
 		}
 		v.filtered = max(v.filtered, filtered)
-		rendered := related.Render(q, r.img.row, v.of.maxBytes)
+		rendered := related.Render(q, r.img.Row, v.of.maxBytes)
 		img := r.reduced.Load()
-		if img == nil || !bytes.Equal(img.json, rendered.JSON) {
-			img = r.img.withIncludes(rendered)
+		if img == nil || !bytes.Equal(img.Object(), rendered.JSON) {
+			img = r.img.WithIncludes(rendered)
 			r.reduced.Store(img)
 		}
 		// Spare rows may be larger than those that they replace, and the JSON is cut at the limit.
@@ -137,9 +137,9 @@ func (v *view) decide(rows []*checkedRow) {
 	}
 }
 
-func (v *view) reduce(r *checkedRow, img *image) {
+func (v *view) reduce(r *checkedRow, img *window.Image) {
 	if v.reduced == nil {
-		v.reduced = map[*checkedRow]*image{}
+		v.reduced = map[*checkedRow]*window.Image{}
 	}
 	v.reduced[r] = img
 }
@@ -150,12 +150,10 @@ func (v *view) compose() {
 		return
 	}
 	w := *v.of.win
-	w.slots = slices.Clone(w.slots)
+	w.Window = w.Clone()
 	for i, r := range v.of.checked.rows {
 		if img := v.reduced[r]; img != nil {
-			w.hide(r.img)
-			w.show(img)
-			w.slots[i].img = img
+			w.Substitute(i, img)
 		}
 	}
 	v.win = &w

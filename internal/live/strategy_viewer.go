@@ -181,7 +181,7 @@ func (v *viewer) follow(version *sharedVersion, f Frame, g *group) {
 		if next.hidesFrom(old) { // A client that resumes must not be sent what is now hidden.
 			en.forgetLocked()
 		}
-		f, changed = en.patchLocked(old.succeed(next.win))
+		f, changed = en.patchLocked(old.Succeed(&next.win.Window))
 		if changed && (identical || !continuous) { // Only a reduced view has a log of its own.
 			en.forgetLocked()
 		}
@@ -217,10 +217,10 @@ func (v *viewer) leaveToDatabase(undecided view) {
 
 // withoutRevoked returns the window without the included rows that the checks of an outdated gate
 // deny. The caller holds publishing.
-func (v *viewer) withoutRevoked(outdated []*query.Sets) *window {
+func (v *viewer) withoutRevoked(outdated []*query.Sets) *entryWindow {
 	en := v.en
 	if v.shows.of == nil && !en.win.borrowed && en.win.tree != nil { // It was read alone.
-		own := versionOf(en, en.win.q)
+		own := versionOf(en, en.win.Query)
 		own.checked = checkedRowsOf(en.win, nil)
 		v.shows = view{of: own}
 	}

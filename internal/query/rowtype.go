@@ -79,5 +79,6 @@ func (s *statement) needsPin(m sqlinfo.Mention, reads []*tableRead) bool {
 		}
 	}
 	// Even without a *, a new column can capture a name that has meant a column of an outer table.
-	return s.catalog.GrantedByColumn != nil && !s.inAccessRule() && s.catalog.GrantedByColumn(m.Name)
+	byColumn := s.catalog.GrantedByColumn
+	return byColumn != nil && !s.inAccessRule() && byColumn(m.Name)
 }

@@ -1,7 +1,6 @@
-package live
+package ties
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -11,23 +10,24 @@ import (
 )
 
 // A policy decides about the rows of its table wherever a query reads them: as its own rows, in a
-// subquery or a total, and in an include. A tie to the row becomes one [tie] for each such place.
+// subquery or a total, and in an include. A tie to the row becomes one [Tie] for each such place.
 // If one place has none, a change of the watched table concerns all results.
 
-// tiePlacer finds the places of the ties of one watched table.
-type tiePlacer struct {
+// placer finds the places of the ties of one watched table.
+type placer struct {
 	root       *query.Query
 	watched    *row.Table
 	searchable []string
 
-	placed []tie
+	placed []Tie
 	failed bool
 }
 
-// tiesFor returns the ties of a table as they apply to a query, or nil if one does not.
-func tiesFor(q *query.Query, w watchedTable, searchable []string) []tie {
-	p := &tiePlacer{root: q, watched: w.table, searchable: searchable}
-	for _, t := range w.ties {
+// Place returns the ties of a table as they apply to a query, or nil if one does not. searchable
+// comes from [SearchableColumns].
+func Place(q *query.Query, table *row.Table, resolved []Tie, searchable []string) []Tie {
+	p := &placer{root: q, watched: table, searchable: searchable}
+	for _, t := range resolved {
 		before := len(p.placed)
 		p.place(t)
 		if p.failed || len(p.placed) == before {
@@ -37,7 +37,7 @@ func tiesFor(q *query.Query, w watchedTable, searchable []string) []tie {
 	return p.placed
 }
 
-func (p *tiePlacer) place(t tie) {
+func (p *placer) place(t Tie) {
 	q := p.root
 	if t.ToActor() {
 		p.placed = append(p.placed, t)
@@ -67,31 +67,31 @@ func (p *tiePlacer) place(t tie) {
 }
 
 // add keeps a tie whose values are compared with a column of a table.
-func (p *tiePlacer) add(t tie, table *row.Table, column int) {
+func (p *placer) add(t Tie, table *row.Table, column int) {
 	// The kinds differ if a column was altered since the plan.
-	if column < 0 || t.Via != (rlsplan.Via{}) || table.Columns[column].Type.Kind != p.watched.Columns[t.column].Type.Kind {
+	if column < 0 || t.Via != (rlsplan.Via{}) || table.Columns[column].Type.Kind != p.watched.Columns[t.Index].Type.Kind {
 		p.failed = true
 		return
 	}
-	t.rowColumn = column
+	t.rowIndex = column
 	p.placed = append(p.placed, t)
 }
 
-func (p *tiePlacer) inRoot(t tie) {
+func (p *placer) inRoot(t Tie) {
 	column := p.root.Table.Column(t.RowColumn)
 	t.findable = column >= 0 && p.root.Reads.Has(column) && slices.Contains(p.searchable, t.RowColumn)
 	p.add(t, p.root.Table, column)
 }
 
-func (p *tiePlacer) inWatch(t tie, w *query.Watch) {
+func (p *placer) inWatch(t Tie, w *query.Watch) {
 	// A declared watch may be too narrow, which must not delay a revocation.
 	p.failed = p.failed || p.root.Definition.SQL != "" || p.root.Audited()
-	t.watch = w
+	t.Watch = w
 	p.add(t, w.Query.Table, w.Query.Table.Column(t.RowColumn))
 }
 
 // inInclude places a tie to the rows that linked selects, which is the include or its junction.
-func (p *tiePlacer) inInclude(t tie, n, linked *query.Nested) {
+func (p *placer) inInclude(t Tie, n, linked *query.Nested) {
 	above, parent := p.parentOf(n)
 	table := linked.Query.Table
 	column := table.Column(t.RowColumn)
@@ -118,7 +118,7 @@ func (p *tiePlacer) inInclude(t tie, n, linked *query.Nested) {
 }
 
 // parentOf returns the query that has an include. above is nil if that is the root.
-func (p *tiePlacer) parentOf(n *query.Nested) (above *query.Nested, parent *query.Query) {
+func (p *placer) parentOf(n *query.Nested) (above *query.Nested, parent *query.Query) {
 	for _, other := range p.root.AllNested() {
 		if slices.Contains(other.Query.Nested, n) {
 			return other, other.Query
@@ -150,52 +150,18 @@ func junctionOf(n *query.Nested, table *row.Table) *query.Nested {
 	return j.Rows
 }
 
-// innerTableOf watches a table that an include reads beside its own. A junction is tied to the
-// parents.
-func innerTableOf(q *query.Query, n *query.Nested, table *row.Table) watchedTable {
-	w, junction := dependencyOn(table, nil), junctionOf(n, table)
+// OfJunction returns the tie of a table that an include reads beside its own. A junction is tied to
+// the parents, and any other table has none.
+func OfJunction(q *query.Query, n *query.Nested, table *row.Table) []Tie {
+	junction := junctionOf(n, table)
 	if junction == nil || len(junction.Links) != 1 {
-		return w
+		return nil
 	}
 	name := junction.Query.Table.Columns[junction.Links[0].Child].Name
-	w.tieTo([]rlsplan.Tie{{Column: name, RowTable: table.Identity(), RowColumn: name}})
-	p := &tiePlacer{root: q, watched: table}
-	for _, t := range w.ties {
+	planned := rlsplan.Tie{Column: name, RowTable: table.Identity(), RowColumn: name}
+	p := &placer{root: q, watched: table}
+	for _, t := range Resolve(table, []rlsplan.Tie{planned}) {
 		p.inInclude(t, n, junction)
 	}
-	w.ties = p.placed
-	return w
-}
-
-// describeTies says what a change of each table costs that the policies or the subqueries of
-// includes read, and how to avoid a read of all results.
-func describeTies(watched []watchedTable) (lines []string) {
-	add := func(w watchedTable, effect string) {
-		line := fmt.Sprintf("row security: a change of %s %s", w.table.Identity(), effect)
-		if !slices.Contains(lines, line) {
-			lines = append(lines, line)
-		}
-	}
-	untied := map[row.Name]bool{}
-	for _, w := range watched {
-		if w.ties == nil && (w.kind == watchedWhole || w.kind == watchedColumns) {
-			untied[w.table.Identity()] = true
-			add(w, "rereads all results; to avoid that, read it only in policies, and each time compare one of its columns "+
-				"with the user (m.user_id = auth.uid()) or with a column by which the query filters or joins (r.id = messages.room_id)")
-		}
-	}
-	for _, w := range watched {
-		for _, t := range w.ties {
-			switch {
-			case untied[w.table.Identity()]:
-			case t.ToActor():
-				add(w, fmt.Sprintf("concerns the actors that its %s names", t.Column))
-			case t.findable, t.include != nil:
-				add(w, fmt.Sprintf("concerns the rows whose %s is its %s", t.RowColumn, t.Column))
-			default:
-				add(w, fmt.Sprintf("concerns the rows whose %[1]s is its %[2]s, and rereads each result whose where lacks %[1]s = $input", t.RowColumn, t.Column))
-			}
-		}
-	}
-	return lines
+	return p.placed
 }
