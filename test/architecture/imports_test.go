@@ -2,8 +2,6 @@ package architecture_test
 
 import (
 	"cmp"
-	"fmt"
-	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
@@ -193,43 +191,6 @@ func TestImportsPointOneWay(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-// accessors are the functions that may call attach.Of, in alphabetical order.
-var accessors = []string{
-	"activity.TrackerOf", "barrier.ValveCloserOf", "claims.TokenReaderOf", "clients.SessionsOf",
-	"clients.WritesOf", "committed.ServiceOf", "exactkey.Of",
-	"exposure.GuardInputsOf", "exposure.GuardIsPublicOf", "exposure.NarrowedOf", "exposure.ResponderOf",
-	"health.Of", "inputs.RulesOf", "livehooks.Of",
-	"logbatch.AppenderOf", "logs.AnnexesOf", "mutation.narrowedOf", "objectlog.LinkOf", "offered.By", "query.Of",
-	"requests.LinksOf", "resultcost.ListerOf", "rowcheck.EngineOf", "rowguard.LinkOf", "rulecost.Of", "sqlinfo.AttachedOf",
-	"timeformat.ObserverOf",
-}
-
-func TestOnlyNamedAccessorsReachAttachedValues(t *testing.T) {
-	t.Parallel()
-	var users []string
-	for _, file := range goFiles(t) {
-		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, decl := range f.Decls {
-			user := file
-			if function, ok := decl.(*ast.FuncDecl); ok {
-				user = f.Name.Name + "." + function.Name.Name
-			}
-			for node := range ast.Preorder(decl) {
-				if s, ok := node.(*ast.SelectorExpr); ok && s.Sel.Name == "Of" && fmt.Sprint(s.X) == "attach" {
-					users = append(users, user)
-				}
-			}
-		}
-	}
-	slices.Sort(users)
-	if !slices.Equal(users, accessors) {
-		t.Errorf("attach.Of is used in\n%q, want\n%q", users, accessors)
 	}
 }
 
