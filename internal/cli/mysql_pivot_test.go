@@ -75,3 +75,17 @@ func TestMySQLRefusesAnEntityWithoutAKey(t *testing.T) {
 		wantInText(t, fmt.Sprint(use, out, err), "team_user has no primary key")
 	}
 }
+
+func TestMySQLQueryFailsWhenItsTableLosesItsKey(t *testing.T) {
+	t.Parallel()
+	db := newMySQLApp(t, "CREATE TABLE notes (id int PRIMARY KEY); INSERT INTO notes VALUES (1)")
+	const notes = `
+queries: [{name: notes, from: notes, visible: "TRUE", guard: public}]`
+	s := serve(t, openConfig+"database: "+db.url+notes, nil)
+	watch(t, s, "notes", "1", nil).awaitText(`"id":1`)
+	db.exec("ALTER TABLE notes DROP PRIMARY KEY; INSERT INTO notes VALUES (1)")
+	testenv.Eventually(t, "the query is refused", func() bool {
+		code, _ := readQuery(t, s, "notes", `{}`, `{}`)
+		return code != 200
+	})
+}

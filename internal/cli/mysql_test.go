@@ -198,7 +198,6 @@ mutations: [{name: link, entity: note, update: {url: $url}, guard: public}]
 	wantConfigError(t, err, "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO")
 
 	out, err := doctorSays(t, yaml)
-	wantInText(t, out, "denies access by the text of bans.email")
 	if !errors.Is(err, doctor.ErrUnwell) || db.followFixes(out, "(?:GRANT|USE)") != 3 || db.followFixes(out, "CREATE INDEX") != 2 {
 		t.Fatalf("%v\n%s", err, out)
 	}

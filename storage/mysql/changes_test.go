@@ -123,7 +123,7 @@ func TestTableThatHasBecomeUnfitCannotBeRead(t *testing.T) {
 	t.Parallel()
 	db, adapter := newSchema(t, items)
 	table := newMirror(t, adapter, "items").tables["items"]
-	run(t, db.SQL, "ALTER TABLE items DROP PRIMARY KEY")
+	run(t, db.SQL, "ALTER TABLE items ENGINE = MyISAM")
 	must(t, adapter.Probe(t.Context()))
 	err := adapter.Read(t.Context(), func(s feed.Snapshot) error {
 		_, err := selectAll(t.Context(), s, table)

@@ -65,8 +65,9 @@ func tables(t *testing.T, b *bench) {
 	if _, err := b.db.Table(t.Context(), name); !errors.Is(err, feed.ErrNoTable) {
 		t.Errorf("a table that is not there: %v", err)
 	}
-	if _, err := b.db.Table(t.Context(), b.d.Create(t, "keyless", []Column{{Name: "n"}})); !errors.Is(err, feed.ErrTableUnfit) {
-		t.Errorf("a table without a key: %v", err)
+	keyless, err := b.db.Table(t.Context(), b.d.Create(t, "keyless", []Column{{Name: "n"}}))
+	if !errors.Is(err, feed.ErrTableUnfit) && (err != nil || !keyless.Keyless) {
+		t.Errorf("a table without a key is neither refused nor marked: %v", err)
 	}
 	composite := b.table("pairs", []Column{{Name: "n"}, {Name: "b", Key: true}, {Name: "a", Key: true}})
 	r := start(t, b)
