@@ -13,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/rls/secure"
 )
 
 // DeclareRule declares a named condition, before the queries that call it are compiled.
@@ -45,7 +46,7 @@ func with[V any](m map[string]V, key string, value V) map[string]V {
 // Catalog returns the declared rules and entities, and describes tables within ctx. Its maps must
 // not be changed. A condition that reads an entity with [Entity.RowSecurity] compiles only within
 // the engine and in declared writes.
-func (e *Engine) Catalog(ctx context.Context) query.Catalog {
+func (e *Engine) Catalog(ctx context.Context) secure.Catalog {
 	return e.policies.Unplanned(e.declared.catalog(ctx))
 }
 

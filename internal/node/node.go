@@ -42,6 +42,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/internal/node/webhooks/committed"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/wire"
@@ -471,9 +472,9 @@ func (n *Node) Query(q Query) error {
 }
 
 // Catalog returns the entities with their row-level security. It is empty without a database.
-func (n *Node) Catalog(ctx context.Context) query.Catalog {
+func (n *Node) Catalog(ctx context.Context) secure.Catalog {
 	if n.queries == nil {
-		return query.Catalog{}
+		return secure.Catalog{}
 	}
 	return n.queries.Catalog(ctx)
 }

@@ -74,8 +74,6 @@ type Environment struct {
 	Indexes func(*row.Table) [][]row.OrderKey
 	// SchemaCache is the engine's, or nil.
 	SchemaCache *dbschema.Cache
-	// Watcher is the engine's *secure.Watcher, or nil. That package imports the compiler.
-	Watcher any
 }
 
 // NoRows returns the condition that empties a table which the actor's role may not read.

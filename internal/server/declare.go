@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/internal/server/app"
 	"github.com/tidewire/tidewire/internal/server/celrules"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -246,7 +247,7 @@ func (d Declared) declareMutation(ctx context.Context, env guards, tw *node.Node
 	m.blank = func() *write.Write {
 		w, _ := write.NewSteps(m.Name, *declared.Write, d.entity, db) // It has just succeeded.
 		w.UseRequirement(require)
-		w.UseCatalog(func(context.Context) query.Catalog { return catalog })
+		w.UseCatalog(fixedCatalog(catalog))
 		return w
 	}
 	m.Write = m.blank()
@@ -266,7 +267,7 @@ func requirementOf(ctx context.Context, db feed.Database, catalog query.Catalog,
 	if m.Require == "" || db == nil {
 		return nil, nil
 	}
-	require, err := write.NewRequirement(m.Name, m.Require, db, func(context.Context) query.Catalog { return catalog })
+	require, err := write.NewRequirement(m.Name, m.Require, db, fixedCatalog(catalog))
 	if err != nil {
 		return nil, err
 	}
@@ -489,4 +490,9 @@ func declare(tw *node.Node, cfg config.Config, dev *Development, backend *app.Au
 		return err
 	}
 	return dev.declareRest(tw, cfg)
+}
+
+// fixedCatalog gives a write a catalog that no engine has made.
+func fixedCatalog(c query.Catalog) func(context.Context) secure.Catalog {
+	return func(context.Context) secure.Catalog { return secure.Catalog{Catalog: c} }
 }

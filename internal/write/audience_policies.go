@@ -71,7 +71,7 @@ func (a *audience) checkGrants(ctx context.Context, v *exposure.View) error {
 	if onlyEntities || a.w.catalog == nil {
 		return nil
 	}
-	if source, ofEngine := secure.Of(a.w.catalog(ctx)); !ofEngine || len(source.Entities()) == 0 {
+	if source := a.w.catalog(ctx).Source; source.Watcher == nil || len(source.Entities()) == 0 {
 		return nil
 	}
 	dq, _, err := a.w.deciderOf(v, query.AdmissionForm{}).declared(ctx)

@@ -51,7 +51,7 @@ type question struct {
 // is safe for concurrent use.
 type decider struct {
 	db      feed.Database
-	catalog func(context.Context) query.Catalog
+	catalog func(context.Context) secure.Catalog
 	define  func(context.Context, *dbschema.Description) (question, error)
 
 	compiling turn.Turn // of last
@@ -139,15 +139,15 @@ func (d *decider) declare(ctx context.Context, dq *declaredQuestion, described *
 }
 
 // declarations returns the catalog without row-level security. It reads with the given context.
-func (d *decider) declarations(ctx context.Context) (catalog query.Catalog, _ secure.Source) {
+func (d *decider) declarations(ctx context.Context) (query.Catalog, secure.Source) {
+	var c secure.Catalog
 	if d.catalog != nil {
-		catalog = d.catalog(ctx)
+		c = d.catalog(ctx)
 	}
-	source, ofEngine := secure.Of(catalog)
-	if ofEngine {
-		catalog = source.Declared(catalog)
+	if c.Source.Watcher == nil {
+		return c.Catalog, c.Source
 	}
-	return catalog, source
+	return c.Source.Declared(c.Catalog), c.Source
 }
 
 // compile compiles the question without policies, and notes the plans that it needs.

@@ -20,6 +20,7 @@ import (
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
+	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -42,7 +43,7 @@ var commands = map[Operation]survey.Command{Read: "", Update: survey.Update, Del
 type Permissions struct {
 	db       feed.Database
 	entity   func(name string) (live.Entity, bool)
-	catalog  func(context.Context) query.Catalog
+	catalog  func(context.Context) secure.Catalog
 	deciders sync.Map // permission to *decider
 }
 
@@ -53,7 +54,7 @@ type permission struct {
 
 // NewPermissions returns the permissions of some entities. catalog returns what their conditions
 // can name, and may be nil.
-func NewPermissions(entity func(name string) (live.Entity, bool), db feed.Database, catalog func(context.Context) query.Catalog) *Permissions {
+func NewPermissions(entity func(name string) (live.Entity, bool), db feed.Database, catalog func(context.Context) secure.Catalog) *Permissions {
 	return &Permissions{db: db, entity: entity, catalog: catalog}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/internal/write/inputs"
 	"github.com/tidewire/tidewire/mutation"
 )
@@ -32,7 +33,7 @@ type Requirement struct {
 
 // NewRequirement checks the syntax of a mutation's condition. catalog returns what that can name,
 // and may be nil.
-func NewRequirement(name, condition string, db feed.Database, catalog func(context.Context) query.Catalog) (*Requirement, error) {
+func NewRequirement(name, condition string, db feed.Database, catalog func(context.Context) secure.Catalog) (*Requirement, error) {
 	r := &Requirement{name: name, condition: condition}
 	if err := (query.Rule{Name: "require", Where: condition}).Check(); err != nil {
 		return nil, r.named(err)

@@ -34,9 +34,7 @@ func (w *Write) secured() bool {
 // watcher returns the engine's plans of row-level security, or nil if the catalog is no engine's.
 func (w *Write) watcher(ctx context.Context) *secure.Watcher {
 	if w.policies.Load() == nil && w.catalog != nil {
-		if source, ok := secure.Of(w.catalog(ctx)); ok {
-			w.policies.Store(source.Watcher)
-		}
+		w.policies.Store(w.catalog(ctx).Source.Watcher)
 	}
 	return w.policies.Load()
 }
@@ -71,9 +69,9 @@ func (w *Write) withUpdatePlans(ctx context.Context, present *rlsplan.Set) (*rls
 		return nil, nil
 	}
 	catalog := w.catalog(ctx)
-	source, _ := secure.Of(catalog)
+	source := catalog.Source
 	_, resultRule := w.resultRule()
-	needs := source.UpdateNeeds(catalog, w.entity.Visible, w.rule(), resultRule)
+	needs := source.UpdateNeeds(catalog.Catalog, w.entity.Visible, w.rule(), resultRule)
 	if len(needs) == 0 {
 		return present, nil
 	}

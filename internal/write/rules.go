@@ -22,7 +22,7 @@ import (
 )
 
 // UseCatalog lets the entity's conditions name rules and other entities. Call it before Prepare.
-func (w *Write) UseCatalog(catalog func(context.Context) query.Catalog) {
+func (w *Write) UseCatalog(catalog func(context.Context) secure.Catalog) {
 	w.catalog = catalog
 	for _, part := range w.parts() {
 		part.UseCatalog(catalog)
@@ -71,13 +71,12 @@ func (p *plan) ruleQueries() []*query.Query { return slices.Compact([]*query.Que
 
 // compileRules compiles the queries that find a record by its key under the entity's conditions.
 func (w *Write) compileRules(ctx context.Context, described *dbschema.Description, p *plan) error {
-	var catalog query.Catalog
+	var given secure.Catalog
 	if w.catalog != nil {
-		catalog = w.catalog(ctx)
+		given = w.catalog(ctx)
 	}
-	catalog = withDescription(ctx, catalog, described)
-	source, ok := secure.Of(catalog)
-	if !ok || p.policies == nil {
+	catalog, source := withDescription(ctx, given.Catalog, described), given.Source
+	if source.Watcher == nil || p.policies == nil {
 		return w.compileRulesWith(ctx, p, catalog)
 	}
 	p.noteEntity(w.entity.Name)

@@ -18,11 +18,10 @@ import (
 
 // schemaCache returns that of the engine, or nil if the catalog is no engine's.
 func (w *Write) schemaCache(ctx context.Context) *dbschema.Cache {
-	var catalog query.Catalog
-	if w.catalog != nil {
-		catalog = w.catalog(ctx)
+	if w.catalog == nil {
+		return nil
 	}
-	return catalog.SchemaCache
+	return w.catalog(ctx).SchemaCache
 }
 
 // schemaVersion returns a text that changes at most maxAge after any migration.

@@ -134,7 +134,7 @@ type Write struct {
 
 	returning atomic.Pointer[returningSchema]
 
-	catalog  func(context.Context) query.Catalog
+	catalog  func(context.Context) secure.Catalog
 	policies atomic.Pointer[secure.Watcher] // behind the catalog, once it is known
 }
 

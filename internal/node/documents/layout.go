@@ -232,7 +232,7 @@ func (s *Service) describeLayout(ctx context.Context, d *declaration) (*layout, 
 	if l := d.layout.Load(); l != nil && l.resets == resets {
 		return l, nil
 	}
-	tables, err := Describe(s.cfg.Catalog(ctx), s.cfg.Database.Engine(), d.Options)
+	tables, err := Describe(s.cfg.Catalog(ctx).Catalog, s.cfg.Database.Engine(), d.Options)
 	if err != nil {
 		return nil, err
 	}

@@ -86,7 +86,7 @@ func (ms *Mutations) ruleClaims(entity live.Entity) []string {
 func (ms *Mutations) conditionClaims(conditions ...string) (keys []string) {
 	var catalog query.Catalog
 	if ms.Catalog != nil {
-		catalog = ms.Catalog(context.Background())
+		catalog = ms.Catalog(context.Background()).Catalog
 	}
 	table := sqlinfo.Undescribed(ms.Database.Engine())
 	for _, condition := range conditions {

@@ -37,6 +37,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 	"github.com/tidewire/tidewire/internal/node/webhooks/committed"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 	"github.com/tidewire/tidewire/internal/write/inputs"
@@ -101,7 +102,7 @@ type Config struct {
 	Database feed.Database
 	Entity   func(name string) (live.Entity, bool)
 	// Catalog returns what the conditions of entities can name. It may be nil.
-	Catalog func(context.Context) query.Catalog
+	Catalog func(context.Context) secure.Catalog
 	// Committed stores the events of mutations with that webhook. It may be nil.
 	Committed *committed.Service
 }

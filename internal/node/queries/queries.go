@@ -41,6 +41,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/protocol/dialect"
 	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -207,7 +208,7 @@ func (qs *Queries) Rule(r query.Rule) error { return invalid(qs.engine.DeclareRu
 func (qs *Queries) Set(s query.Set) error { return invalid(qs.engine.DeclareSet(s)) }
 
 // Catalog returns the declared rules and entities.
-func (qs *Queries) Catalog(ctx context.Context) query.Catalog { return qs.engine.Catalog(ctx) }
+func (qs *Queries) Catalog(ctx context.Context) secure.Catalog { return qs.engine.Catalog(ctx) }
 
 // EntityOf returns a declared entity.
 func (qs *Queries) EntityOf(name string) (live.Entity, bool) { return qs.engine.Entity(name) }

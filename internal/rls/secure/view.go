@@ -91,10 +91,17 @@ func (v View) Definition(def query.Definition, plan string) query.Definition {
 	return def
 }
 
+// Catalog is a catalog of the compiler, with the way to the plans that a write applies to it.
+type Catalog struct {
+	query.Catalog
+	// Source has no watcher unless an engine has made the catalog.
+	Source Source
+}
+
 // Unplanned returns a catalog for callers that apply no plans. A condition that reads an entity
-// with row_security does not compile with it. [Of] finds the watcher in it.
-func (w *Watcher) Unplanned(c query.Catalog) query.Catalog {
-	c.Watcher = Source{w, c.Entities}
+// with row_security does not compile with it.
+func (w *Watcher) Unplanned(declared query.Catalog) Catalog {
+	c := Catalog{Catalog: declared, Source: Source{w, declared.Entities}}
 	entities := w.Entities()
 	if len(entities) == 0 {
 		return c
@@ -119,12 +126,6 @@ func unplannedEntities(declared map[string]query.Visibility, secured []rlsplan.E
 type Source struct {
 	*Watcher
 	declared map[string]query.Visibility
-}
-
-// Of returns the source of a catalog. ok is false if no engine has made it.
-func Of(c query.Catalog) (s Source, ok bool) {
-	s, ok = c.Watcher.(Source)
-	return s, ok
 }
 
 // Same reports whether two sources have the same entities. An engine never changes their map.

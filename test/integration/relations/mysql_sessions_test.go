@@ -31,7 +31,7 @@ func TestMySQLForgetsTheSubqueryOfAnotherActor(t *testing.T) {
 		CREATE TABLE blocks (id integer PRIMARY KEY, owner text, blocked text, n integer);
 		INSERT INTO comments VALUES (1, NULL, NULL), (2, 'cy', 3), (3, 'di', 4);
 		INSERT INTO blocks VALUES (1, 'bob', 'cy', 3)`)
-	catalog := start(db).Catalog(t.Context())
+	catalog := start(db).Catalog(t.Context()).Catalog
 	const ann, bob, blocks = `{"id":"ann"}`, `{"id":"bob"}`, " FROM blocks WHERE owner = $actor.id)"
 	for rule, want := range map[string][2]string{
 		"author NOT IN (SELECT blocked" + blocks:               {"1 2 3", "3"},

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/client"
 	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/internal/write"
@@ -222,7 +223,7 @@ func TestOnMySQLUnsupportedWritesAreRefusedAtTheStart(t *testing.T) {
 	} {
 		declared, err := write.New("refused", c.def, c.entity, w.db)
 		if err == nil {
-			declared.UseCatalog(func(context.Context) query.Catalog { return query.Catalog{} })
+			declared.UseCatalog(func(context.Context) secure.Catalog { return secure.Catalog{} })
 			err = declared.Verify(t.Context())
 		}
 		if err == nil || !strings.Contains(err.Error(), c.want) {
