@@ -15,8 +15,8 @@
 //			Visible: "project_id IN VISIBLE project", Writable: []string{"title"},
 //		}),
 //		node.Query(tidewire.Query{
-//			Entity: "task", Guard: tidewire.Authenticated,
-//			Definition: query.Definition{Name: "tasks", Where: "project_id = $project"},
+//			Name: "tasks", Guard: tidewire.Authenticated,
+//			Entity: "task", Where: "project_id = $project",
 //		}),
 //		node.Mutation(tidewire.Mutation{
 //			Name: "renameTask", Guard: tidewire.Authenticated,

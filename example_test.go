@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
@@ -44,8 +43,8 @@ func Example() {
 			Visible: "project_id IN VISIBLE project", Writable: []string{"title"},
 		}),
 		node.Query(tidewire.Query{
-			Entity: "task", Guard: tidewire.Authenticated,
-			Definition: query.Definition{Name: "tasks", Where: "project_id = $project"},
+			Name: "tasks", Guard: tidewire.Authenticated,
+			Entity: "task", Where: "project_id = $project",
 		}),
 		node.Mutation(tidewire.Mutation{
 			Name: "renameTask", Guard: tidewire.Authenticated,
@@ -120,9 +119,8 @@ func ExampleNode_Query() {
 		log.Fatal(err)
 	}
 	err = tw.Query(tidewire.Query{
-		Entity:     "card",
-		Definition: query.Definition{Name: "board", Where: "board_id = $board AND NOT archived", Order: "position", Limit: 100},
-		Guard:      tidewire.Public,
+		Name: "board", Guard: tidewire.Public,
+		Entity: "card", Where: "board_id = $board AND NOT archived", Order: "position", Limit: 100,
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/zip"
@@ -76,8 +77,17 @@ func TestProgramsOutsideUseTheModule(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(outside, "main.go"), []byte(program), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// The complete program of the guide, beside it.
+	guide := regexp.MustCompile("(?s)```go\n(package main\n.*?)```")
+	printed := guide.FindSubmatch(read(t, "../docs/guides/go.md"))
+	if printed == nil {
+		t.Fatal("guides/go.md has no program")
+	}
+	if err := os.CopyFS(outside, fstest.MapFS{"board/main.go": {Data: printed[1]}}); err != nil {
+		t.Fatal(err)
+	}
 	goes("mod", "init", "example.com/rooms")
 	goes("get", m.Path+"@"+m.Version)
 	goes("mod", "tidy")
-	goes("build", "-o", "rooms", ".")
+	goes("build", "./...")
 }

@@ -29,7 +29,8 @@ const maxChannelName = 255
 // ErrChannelName means that a channel's name is empty or longer than 255 bytes.
 var ErrChannelName = errors.New("ws: a channel's name has 1 to 255 bytes")
 
-// Reason says why a connection ended.
+// Reason says why a connection ended. It has the close Code and its Text, and Remote is true if the
+// peer asked for the close. Its method Abrupt reports whether the connection was lost.
 type Reason = hub.Reason
 
 // HubConfig configures a [Hub]. The zero value is ready to use: it accepts everyone.

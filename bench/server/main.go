@@ -28,8 +28,6 @@ import (
 
 	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
-	"github.com/tidewire/tidewire/internal/db/feed"
-	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/storage/postgres"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
@@ -65,12 +63,13 @@ func main() {
 	if err := n.Channel("**", channels); err != nil {
 		log.Fatal(err)
 	}
-	var queries []query.Definition
+	var queries []tidewire.Query
 	if err := json.Unmarshal([]byte(cmp.Or(os.Getenv("QUERIES"), "[]")), &queries); err != nil {
 		log.Fatal(err)
 	}
 	for _, q := range queries {
-		if err := n.Query(tidewire.Query{Definition: q, Guard: tidewire.Public}); err != nil {
+		q.Guard = tidewire.Public
+		if err := n.Query(q); err != nil {
 			log.Fatal(err)
 		}
 	}
@@ -94,7 +93,7 @@ func main() {
 }
 
 // openDatabase opens a database, and makes the handler that writes to it in this process.
-func openDatabase(ctx context.Context, at string) (feed.Database, http.HandlerFunc, error) {
+func openDatabase(ctx context.Context, at string) (tidewire.Database, http.HandlerFunc, error) {
 	path, ok := strings.CutPrefix(at, "sqlite:")
 	switch {
 	case at == "":

@@ -311,7 +311,7 @@ var (
 	node      *tidewire.Node
 	members   tidewire.Guard
 	pool      *pgxpool.Pool
-	backendKey string
+	backendKey, token string
 	_         = fmt.Sprint
 	_         = time.Now
 	_         tidewire.Options
@@ -330,6 +330,9 @@ func TestGoOfTheDocumentationCompiles(t *testing.T) {
 	t.Parallel()
 	code := goNames
 	for _, example := range in(t, "go") {
+		if strings.HasPrefix(example.text, "package main") {
+			continue // TestLiveQueryOfTheGoGuideFollowsTheDatabase runs it.
+		}
 		code += "\nfunc _() {\n\tvar err error\n" + example.text + "\n\t_ = err\n}\n"
 	}
 	build := exec.Command(testenv.Program(t, "go"), "build", file(t, "examples.go", code))

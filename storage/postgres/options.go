@@ -35,7 +35,7 @@ type Options struct {
 	Slot string
 	// Tables are followed from the beginning. Other tables are followed once Table is called for
 	// them.
-	Tables []row.Name
+	Tables []TableName
 	// Connections bounds all connections of the database: one for replication, one for the feed's
 	// own statements, and the rest for reads and writes. It must be at least 4. Zero means 12.
 	Connections int
@@ -125,6 +125,12 @@ type Database struct {
 	omissions atomic.Pointer[sqlinfo.OmissionObserver] // see [Database.ObserveOmissions]
 }
 
+// A TableName has the Schema and the Table of one of [Options.Tables].
+type TableName = row.Name
+
+// A Position is a text that names a place in the change feed. Positions sort like their commits.
+type Position = feed.Position
+
 // Stats are the numbers of a database.
 type Stats struct {
 	// Connected reports whether the stream is established.
@@ -135,7 +141,7 @@ type Stats struct {
 	// of the system, the timeline and the first position.
 	Epoch string
 	// Position is the place up to which the stream was delivered.
-	Position feed.Position
+	Position Position
 	// Transactions, Changes, PartialOldRows, Resets and Reconnects are counted since Open.
 	Transactions, Changes, Resets, Reconnects uint64
 	// PartialOldRows counts old rows that came with their key alone, because the table lacks

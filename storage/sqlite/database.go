@@ -285,7 +285,7 @@ func (t *Tx) Exec(sql string, args ...any) (changed int64, err error) {
 }
 
 // Query runs a query with the arguments given and returns its rows.
-func (t *Tx) Query(sql string, args ...any) (rows []row.Row, err error) {
+func (t *Tx) Query(sql string, args ...any) (rows []Row, err error) {
 	err = t.c.withTexts(sql, func() (err error) {
 		rows, err = t.c.all(sql, args...)
 		return err

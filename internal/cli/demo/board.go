@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 
 	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/storage/sqlite"
 )
 
@@ -66,7 +65,9 @@ func openBoard(ctx context.Context, dir string, log *slog.Logger) (db *sqlite.Da
 func declareBoard(node *tidewire.Node) error {
 	err := node.Entity(tidewire.Entity{Name: "card", From: "cards", Columns: []string{"id", "title", "lane", "position"}, Writable: []string{"title", "lane", "position"}})
 	if err == nil {
-		err = node.Query(tidewire.Query{Entity: "card", Definition: query.Definition{Name: "board", Order: "position"}, Guard: tidewire.Public})
+		err = node.Query(tidewire.Query{
+			Name: "board", Entity: "card", Order: "position", Guard: tidewire.Public,
+		})
 	}
 	sets := map[string]any{"title": "$title", "lane": "$lane", "position": "$position"}
 	changes := map[string]any{"title": "$title", "lane": "$lane", "position": "$position", "updated_at": "$now"}

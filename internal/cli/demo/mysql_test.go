@@ -6,16 +6,17 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/coder/websocket"
 
+	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
 	"github.com/tidewire/tidewire/client/durable"
-	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/wire"
@@ -44,14 +45,19 @@ func TestOnMySQLOneDeleteTakesEverythingFromAUser(t *testing.T) {
 	db.Exec(mysqlProject)
 	db.Exec(fmt.Sprintf(firstRows, 1, yjsText(firstNote)))
 	const bobID, backendKey = "bob-1", "the-key-of-the-backend-in-this-test"
-	node := app.Start(t, tidewire.Options{
+	node, err := tidewire.New(tidewire.Options{
 		Database: db.Open(app.OpenOptions{}),
 		Backend:  auth.NewAPIKeys(map[string]auth.Identity{backendKey: {}}),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			name, _ := auth.Token(r)
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: name}}, nil
 		},
-	}, declareProject)
+	})
+	must(err)
+	must(declareProject(node))
+	web := httptest.NewServer(node)
+	t.Cleanup(web.Close)
+	app.Run(t, node.Run)
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	token := func(text string) func(context.Context) (string, error) {
@@ -60,10 +66,10 @@ func TestOnMySQLOneDeleteTakesEverythingFromAUser(t *testing.T) {
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()
 	streams := func(as string) durable.Options {
-		return durable.Options{URL: node.URL, Token: token(as), HTTPClient: &http.Client{Transport: transport}}
+		return durable.Options{URL: web.URL, Token: token(as), HTTPClient: &http.Client{Transport: transport}}
 	}
 
-	bob := app.Connect(t, client.Options{URL: node.URL, Token: token(bobID)})
+	bob := app.Connect(t, client.Options{URL: web.URL, Token: token(bobID)})
 	tasks, err := bob.Query("tasks", nil, client.QueryOptions{})
 	must(err)
 	task := map[string]any{"project_id": 1, "title": "Tell the press"}
@@ -80,7 +86,7 @@ func TestOnMySQLOneDeleteTakesEverythingFromAUser(t *testing.T) {
 	must(err)
 	testenv.Eventually(t, "Bob is in the chat", joined.Load)
 
-	note, _, err := websocket.Dial(ctx, node.URL+"/v1/yjs/note.1", &websocket.DialOptions{Subprotocols: []string{"tidewire.yjs", "tidewire.token." + bobID}})
+	note, _, err := websocket.Dial(ctx, web.URL+"/v1/yjs/note.1", &websocket.DialOptions{Subprotocols: []string{"tidewire.yjs", "tidewire.token." + bobID}})
 	must(err)
 	defer func() { _ = note.CloseNow() }()
 	must(note.Write(ctx, websocket.MessageBinary, []byte{0, 0, 1, 0})) // It asks for the whole document.

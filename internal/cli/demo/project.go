@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire"
-	"github.com/tidewire/tidewire/internal/query"
 )
 
 // declareProject declares all that the first page uses. The page shows the same declarations as
@@ -28,12 +27,13 @@ func declareProject(node *tidewire.Node) error {
 			Write: "lane <> 'done' OR " + isOwner, Writable: []string{"project_id", "title", "lane"},
 		}),
 
-		node.Query(tidewire.Query{Entity: "project", Guard: signedIn, Definition: query.Definition{Name: "projects"}}),
-		node.Query(tidewire.Query{Entity: "member", Guard: signedIn, Definition: query.Definition{Name: "members"}}),
-		node.Query(tidewire.Query{Entity: "task", Guard: signedIn, Definition: query.Definition{Name: "tasks"}}),
-		node.Query(tidewire.Query{Entity: "task", Guard: signedIn, Definition: query.Definition{
-			Name: "lanes", Group: []string{"lane"}, Values: map[string]string{"count": "count(*)"},
-		}}),
+		node.Query(tidewire.Query{Name: "projects", Entity: "project", Guard: signedIn}),
+		node.Query(tidewire.Query{Name: "members", Entity: "member", Guard: signedIn}),
+		node.Query(tidewire.Query{Name: "tasks", Entity: "task", Guard: signedIn}),
+		node.Query(tidewire.Query{
+			Name: "lanes", Entity: "task", Guard: signedIn,
+			Group: []string{"lane"}, Values: map[string]string{"count": "count(*)"},
+		}),
 
 		node.Mutation(tidewire.Mutation{Name: "addTask", Guard: signedIn, Write: &tidewire.Write{
 			Entity: "task", Insert: map[string]any{"project_id": "$project_id", "title": "$title", "lane": "$lane"},
