@@ -15,71 +15,27 @@ import (
 )
 
 // Entity is what all queries over a table have in common. No query over it shows a row or a column
-// that the entity hides, so a query that is added later cannot show more by mistake.
+// that the entity hides, so a query that is added later cannot show more by mistake. The public
+// tidewire.Entity documents its fields.
 type Entity struct {
-	// Name is the name by which [Engine.DeclareOver] refers to the entity.
-	Name string
-	// From names the table, as in [query.Definition]. No query may name this table itself.
-	From string
-	// Visible decides which rows a subscriber may see, as in [query.Definition]. A
-	// condition of the query itself holds as well. Empty means all, which a node allows only under
-	// a public guard, a Policy or RowSecurity. "TRUE" opens the table on purpose.
-	Visible string
-	// Policy decides as well as Visible. Nil allows all rows.
-	Policy Policy
-	// PolicyColumns lists the columns that Policy reads. Nil means all. A declared write asks
-	// Policy about a row before storing it; other columns are NULL in that row, and so are values
-	// that the database has yet to generate. A denial is final only if none of these columns is
-	// generated.
-	PolicyColumns []string
-	// Columns are the columns that a query may show. A query that chooses none shows all of them.
-	// The primary key is always shown. Nil means all columns of the table but those that look
-	// secret: see [row.Column.Secret]. A query may filter and sort by other columns too.
-	Columns []string
-	// SkipDropped ignores those of Columns that the table does not have.
-	SkipDropped bool
-	// Writable are the columns that a declared write may take from a client: see package write. Nil
-	// means none.
-	Writable []string
-	// Write decides which rows a declared write may change, beside Visible and Policy. All of them
-	// hold for the row as it was and as it becomes. Empty means all, which a node allows for
-	// updates and deletes only if every branch of Visible tests the user.
-	Write string
-	// Insert, Update and Delete replace Write for one operation. Insert also replaces Visible, so
-	// that an actor can create a row before being allowed to see it. Subqueries in all of these see
-	// the database as it was before the write.
+	Name                   string
+	From                   string
+	Visible                string
+	Policy                 Policy
+	PolicyColumns          []string
+	Columns                []string
+	SkipDropped            bool
+	Writable               []string
+	Write                  string
 	Insert, Update, Delete string
-	// UpdateCheck replaces Update and Write for the row as an update leaves it, like WITH CHECK in
-	// a PostgreSQL policy. They then decide only which rows may be updated. Visible holds for both.
-	UpdateCheck string
-	// Strict locks the inner rows that allow a write until it commits, so that no write commits
-	// after a revocation. In PostgreSQL this needs the UPDATE privilege on the inner tables. Writes
-	// whose rules have NOT EXISTS, NOT IN, an aggregate or a set run one at a time. A write that
-	// changes rows which its own rules read is strict even if this is false.
-	Strict bool
-	// NeverStrict lets such writes run without locks, so that two at once can both pass a rule.
-	NeverStrict bool
-	// Every bounds how late access ends or begins where neither a change nor a time in a known row
-	// announces it. It applies to all queries and row guards that rest on the entity, and is at
-	// least a second. Zero means a minute, or five seconds for policies that read a table which the
-	// change feed lacks. Results whose times are all known are not reread at this interval.
-	Every time.Duration
-	// RowSecurity lets an actor read and write only what PostgreSQL allows the role and the
-	// settings of [Options.RowSecurity]: by policies, table grants and column grants. The other
-	// fields can narrow that. Declared writes run under the role, so triggers and defaults see the
-	// actor.
-	RowSecurity bool
-	// EvaluatePolicies makes PostgreSQL evaluate the policies for each actor, even if they could be
-	// translated into a rule. It needs RowSecurity.
-	EvaluatePolicies bool
-	// ImportedPolicies is the fingerprint that the command tidewire init records when it copies
-	// policies into the conditions. Declared writes then run under the role too, and once the
-	// fingerprint differs, the present policies apply as with RowSecurity.
-	ImportedPolicies string
-	// Unfiltered says that the entity and its rules are meant to read and write tables past their
-	// PostgreSQL policies. An engine otherwise refuses to run. The entity also keeps its rows in a
-	// query that reads an entity with RowSecurity.
-	Unfiltered bool
+	UpdateCheck            string
+	Strict                 bool
+	NeverStrict            bool
+	Every                  time.Duration
+	RowSecurity            bool
+	EvaluatePolicies       bool
+	ImportedPolicies       string
+	Unfiltered             bool
 }
 
 // expectation says what the entity needs of a table on which row-level security is not enabled.

@@ -16,19 +16,12 @@ import (
 
 // Cluster makes a node one of several. Whatever the nodes have in common is in two stores, which
 // may be one; docs/operations/cluster.md says what. Their owner closes them, after Run has
-// returned.
+// returned. The public tidewire.Cluster documents its fields.
 type Cluster struct {
-	// Store is shared by all nodes. It has what they say to each other, and the messages of
-	// channels without history.
-	Store stream.Store
-	// Durable is shared too, and survives a crash of its engine. It has the orders to all nodes.
-	// Nil means Store.
+	Store   stream.Store
 	Durable stream.Store
-	// Address is where other nodes reach this one over HTTP, such as http://10.0.0.7:8080.
 	Address string
-	// Slots is the most replication slots that the nodes use together. All but one go to the oldest
-	// nodes, as far as the server can spare them, and the other nodes share one. Zero means 5.
-	Slots int
+	Slots   int
 }
 
 func (n *Node) newCluster() *cluster.Cluster {

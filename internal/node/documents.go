@@ -9,35 +9,17 @@ import (
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
-// DocumentOptions declares collaborative documents.
+// DocumentOptions declares collaborative documents. The public tidewire.DocumentOptions documents
+// its fields.
 type DocumentOptions struct {
-	// Guard is asked first: [ActionSubscribe] is to open a document, and [ActionPublish] to edit
-	// it. Access.Channel is the document's name. Nil denies both.
-	Guard Guard
-	// Row names the row that a document belongs to. Those who see it may read the document, and
-	// those who also meet its Write may edit it. It is required.
-	Row *RowGuard
-	// Updates names the table that stores the edits. It needs a generated primary key, one foreign
-	// key to the primary key of Row's entity, and a binary column named data. It is required.
-	Updates string
-	// Touch names a timestamp column of Row's entity, which is set within 10 s of an edit. Empty
-	// means none.
-	Touch string
-	// MaxBytes bounds a document after compaction, and is at most 64 MiB. Zero means 8 MiB.
-	MaxBytes int
-	// Columns maps columns of Updates to placeholders of the pattern, so that a row has a document
-	// for each of their values. Such a column is NOT NULL, and text, an integer, a uuid or an enum.
-	Columns map[string]string
-	// Seed returns the first content of a document that has no rows, as a Yjs update, or nil for
-	// none. Access has the name and the Params, but no actor. Several nodes may ask at once, and
-	// one answer is stored. After an error the document stays closed. Nil means that documents
-	// start empty.
-	Seed func(context.Context, Access) ([]byte, error)
-	// Webhooks may have [WebhookChanged], which needs Options.Webhook and two more columns in
-	// Updates: actor text, and notified boolean NOT NULL DEFAULT false.
-	Webhooks []WebhookType
-	// MinEditorVersion keeps the documents from clients that name a lower version of their editor,
-	// which would delete the content that it does not know. Zero admits all.
+	Guard            Guard
+	Row              *RowGuard
+	Updates          string
+	Touch            string
+	MaxBytes         int
+	Columns          map[string]string
+	Seed             func(context.Context, Access) ([]byte, error)
+	Webhooks         []WebhookType
 	MinEditorVersion int
 }
 

@@ -6,25 +6,15 @@ import (
 	"github.com/tidewire/tidewire/internal/node/durable"
 )
 
-// DurableStreamOptions declares durable streams.
+// DurableStreamOptions declares durable streams. The public tidewire.DurableStreamOptions documents
+// its fields.
 type DurableStreamOptions struct {
-	// Guard decides what clients may do: [ActionSubscribe] is to read a stream, and [ActionPublish]
-	// to close it. Access.Channel is the stream's name. Nil denies both. Only backends create,
-	// append and delete.
-	Guard Guard
-	// Row also lets a row of the database decide, after Guard. Nil means that Guard alone does.
-	Row *RowGuard
-	// TTL is how long a stream can be read after its creation. Zero means 24 hours.
-	TTL time.Duration
-	// Idle is the silence after which a reader's node closes a stream, because its writer has
-	// probably died. It applies to writers without a lease. Zero means 5 minutes.
-	Idle time.Duration
-	// MaxBytes bounds the data of one stream. Zero means 16 MiB.
+	Guard    Guard
+	Row      *RowGuard
+	TTL      time.Duration
+	Idle     time.Duration
 	MaxBytes int64
-	// Lease is how long after its last sign of life a writer with a lease counts as dead. It sends
-	// one every second, also while it has nothing to write. Zero means 20 seconds.
-	Lease time.Duration
-	// Webhooks may have [WebhookClosed], which needs Options.Webhook.
+	Lease    time.Duration
 	Webhooks []WebhookType
 }
 

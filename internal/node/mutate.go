@@ -11,10 +11,9 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// MutateOptions are the optional parts of [Node.Mutate].
+// MutateOptions are the optional parts of [Node.Mutate]. The public tidewire.MutateOptions
+// documents its fields.
 type MutateOptions struct {
-	// Key makes a repeated call return the first one's answer instead of writing again. It has up
-	// to 128 visible ASCII characters without quotes and commas. Empty means a new one.
 	Key string
 }
 

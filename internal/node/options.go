@@ -19,176 +19,88 @@ import (
 )
 
 // Options configures a [Node]. The zero value serves anonymous clients, allows them nothing, and
-// says so in the log.
+// says so in the log. The public tidewire.Options documents its fields.
 type Options struct {
-	// Authenticate decides who a connection is, before the upgrade. A nil grant means no (401), an
-	// error that it could not decide (503). A [wire.Error] with SOCKET_UNAUTHENTICATED is a no that
-	// tells the client why. Nil accepts everyone as anonymous.
-	Authenticate func(r *http.Request) (*Grant, error)
-	// Reauthenticate checks a token that a client sends on an open connection to renew its grant. A
-	// nil grant means no. Nil refuses all.
+	Authenticate   func(r *http.Request) (*Grant, error)
 	Reauthenticate func(ctx context.Context, token string) (*Grant, error)
-	// Backend checks the API keys of backends that use the HTTP interface. Nil refuses all.
-	Backend auth.Verifier
-	// AllowedOrigins are the origins of pages that may connect beside those of the same host; see
-	// [hub.OriginAllowed].
+	Backend        auth.Verifier
 	AllowedOrigins []string
-	// Cookies says that Authenticate reads cookies. AllowedOrigins may then send them with
-	// mutations, so it must not contain "*" or "null". Writes are bound to the claim "sub", which
-	// Authenticate should set: a cookie can change under an open page.
-	Cookies bool
-	// Invalidate is called on every node before an actor is reauthorized, disconnected or
-	// unsubscribed, to drop cached decisions. An empty actor means all. It must not block, and may
-	// be nil.
-	Invalidate func(actor string)
-	// TrustedProxies are the peers whose X-Forwarded-For header gives the client's address.
+	Cookies        bool
+	Invalidate     func(actor string)
 	TrustedProxies []netip.Prefix
-	// Tenant names the tenant of an actor, for Limits.SubscriptionsPerTenant. Nil means that there
-	// are no tenants.
-	Tenant func(Actor) string
-	// OptionalClaims lists the claims that some actors rightly lack, by name or by a path such as
-	// o.id. Findings and the log do not report them as missing. Rules decide as they do without it.
+	Tenant         func(Actor) string
 	OptionalClaims []string
 
-	// Webhook receives the events that Webhooks and ChannelOptions.Webhooks declare, once for the
-	// whole cluster and within CommandTimeout. After an error the events are delivered again, with
-	// the same Seq. Calls for different partitions are concurrent. Events wait in Streams. It also
-	// receives those of Mutation.Webhooks, which wait in Database.
-	Webhook func(ctx context.Context, b WebhookBatch) error
-	// Webhooks declares events about actors: [WebhookConnected] and [WebhookDisconnected].
+	Webhook  func(ctx context.Context, b WebhookBatch) error
 	Webhooks []WebhookType
 
-	// Streams keeps the histories of channels. Nil means the store of Cluster, or without one
-	// memory: then they are lost with the process. Its owner closes it, after Run has returned.
 	Streams stream.Store
 
-	// Cluster makes the node one of several. Nil means that it is alone.
 	Cluster *Cluster
 
-	// Database is what live queries read and follow: see [Node.Query]. Nil means that there are
-	// none. Its owner closes it, after Run has returned.
-	Database feed.Database
-	// SubquerySchema is the schema of unqualified tables in subqueries. Empty means public.
+	Database       feed.Database
 	SubquerySchema string
-	// RowSecurity says how actors appear to PostgreSQL, for entities and writes with RowSecurity.
-	RowSecurity RowSecurity
+	RowSecurity    RowSecurity
 
-	// KeepAnswers is how long the answers of mutations are kept, so that a client that got none can
-	// repeat its write. Zero means 7 days.
 	KeepAnswers time.Duration
 
-	// Limits bound what clients may cost. Zero fields have defaults.
 	Limits Limits
 
-	// PresenceGrace keeps a member whose connection was lost. Zero means 10 s, negative none.
-	PresenceGrace time.Duration
-	// PresenceTTL takes out a session that did not beat for so long. Zero means 60 s.
-	PresenceTTL time.Duration
-	// HeartbeatInterval is what clients are told to beat at. Zero means 15 s.
-	HeartbeatInterval time.Duration
-	// PingInterval and PongTimeout are the WebSocket pings and the silence after which a peer is
-	// dead. Zero means 25 s and 60 s: below the 30 s at which many proxies cut.
-	PingInterval time.Duration
-	PongTimeout  time.Duration
-	// WriteTimeout closes a connection whose socket takes nothing. Zero means 10 s.
-	WriteTimeout time.Duration
-	// HelloTimeout closes a connection that does not say hello, IdleTimeout one that sends no
-	// message. Zero means 10 s and 120 s.
-	HelloTimeout time.Duration
-	IdleTimeout  time.Duration
-	// AckTimeout is how long a client that acknowledges messages may take before it counts as slow.
-	// Zero means 5 s.
-	AckTimeout time.Duration
-	// CommandTimeout bounds guards and authenticators. Zero means 30 s.
-	CommandTimeout time.Duration
-	// ReauthorizeInterval is how often expired grants are decided again, and how long a
-	// subscription with a row guard lasts without the database. Zero means 30 s.
+	PresenceGrace       time.Duration
+	PresenceTTL         time.Duration
+	HeartbeatInterval   time.Duration
+	PingInterval        time.Duration
+	PongTimeout         time.Duration
+	WriteTimeout        time.Duration
+	HelloTimeout        time.Duration
+	IdleTimeout         time.Duration
+	AckTimeout          time.Duration
+	CommandTimeout      time.Duration
 	ReauthorizeInterval time.Duration
-	// DrainWindow is the time over which clients are sent away at the end. Zero means 5 s, negative
-	// none.
-	DrainWindow time.Duration
+	DrainWindow         time.Duration
 
-	// Objects hosts the durable objects of the HTTP interface. Nil makes one whose logs are in
-	// Streams.
-	Objects *object.Host
-	// DurableStreams keeps the streams of [Node.DurableStream]. Nil means the durable store of
-	// Cluster, or else Streams. All nodes of a cluster must share it. Its owner closes it, after
-	// Run has returned.
+	Objects        *object.Host
 	DurableStreams stream.Store
 
-	// Reload serves POST /v1/config/reload: it applies the application's configuration again,
-	// usually with [Node.Redeclare] and [Node.ReportReload]. If it returns an error, it must have
-	// changed nothing. Calls can overlap. Nil rejects such requests. In a cluster it is also
-	// called for a request that another node received, at the latest before this one is ready.
-	Reload func(ctx context.Context) error
-	// Profiling serves CPU and memory profiles of the whole process under /v1/profiles/, to keys
-	// with the role admin.
+	Reload    func(ctx context.Context) error
 	Profiling bool
 
-	// Name is this node's name in welcome and logs. Zero makes one.
-	Name string
-	// Build is the application's build: a client of another build is told.
-	Build string
-	// Compression offers permessage-deflate: see [hub.Options].
-	Compression bool
-	// DisableHTTPFallback rejects clients that connect by HTTP streaming or long polling, as they
-	// do where WebSocket is blocked.
+	Name                string
+	Build               string
+	Compression         bool
 	DisableHTTPFallback bool
-	// Portable makes every connection take the hub's portable path.
-	Portable bool
-	// Logger receives diagnostics. Nil means [slog.Default].
-	Logger *slog.Logger
+	Portable            bool
+	Logger              *slog.Logger
 }
 
 // Limits bound what clients may cost. Each is a default that the embedder may change and no client
-// can raise.
+// can raise. The public tidewire.Limits documents its fields.
 type Limits struct {
-	Connections           int // on this node; zero means 250,000
-	AcceptsPerSecond      int // zero means 1,000
-	AcceptBurst           int // one address gets half at once; zero means twice AcceptsPerSecond
-	FrameBytes            int // of one frame from a client; zero means 256 KiB
-	FramesPerSecond       int // of one connection; every 16 KiB count as another; zero means 64
-	FrameBurst            int // zero means 256
-	ChannelsPerConnection int // zero means 64
-	// needs Options.Tenant, and does not count actors whose tenant is ""; zero means no limit
+	Connections              int
+	AcceptsPerSecond         int
+	AcceptBurst              int
+	FrameBytes               int
+	FramesPerSecond          int
+	FrameBurst               int
+	ChannelsPerConnection    int
 	SubscriptionsPerTenant   int
-	Channels                 int // on this node; zero means 1,000,000
-	LiveQueriesPerConnection int // zero means 128
-	LiveQueries              int // pairs of a query and its input on this node; zero means 10,000
-	// waiting for one connection; zero means 1,024: a burst of FrameBurst publications is answered
-	// and echoed within it
-	QueueMessages int
-	QueueBytes    int // zero means 1 MiB
-	DroppedFrames int // under PolicyDropNewest, before a connection is closed with 1013; zero means 32
-	PresenceBytes int // of a member's data; zero means 1,024
-	StateBytes    int // of a session's state; zero means 1,024
-	PublishBatch  int // messages in one HTTP request; zero means 1,000
-	// streams, waits, pages and held subscriptions of objects over HTTP, on this node, a quarter
-	// for backends alone; zero means 10,000
-	ObjectWaits int
-	// of them, of one actor, or of the anonymous clients of one IP address (IPv6: /64); not of
-	// backends; zero means 256
-	ObjectWaitsPerClient int
-	// ResultBytes bounds a live query's result as JSON, for clients that accept it in parts. Zero
-	// means 32 MiB. A result that fits into QueueBytes is always sent.
-	ResultBytes int
-	// TotalResultBytes bounds the results that this node sends in parts at one time; further
-	// ones wait. Results over 16 MiB may together take three times as much memory. Zero means
-	// 256 MiB.
-	TotalResultBytes int
-	// RelatedBytes is the budget for the includes, totals and inner rows of the live queries on
-	// this node. At the budget, subscriptions that need a new result with any of these get a
-	// retryable error, and open ones continue. Zero means no bound.
-	RelatedBytes int
-	// RowGuards bounds the pairs of a row and an actor that row guards follow on this node. They do
-	// not count toward LiveQueries, and one client may hold half of them. Zero means 50,000.
-	RowGuards int
-	// DocumentBytes bounds the memory of the documents that are open on this node. Above three
-	// quarters of it no further one is opened. Zero means 512 MiB.
-	DocumentBytes int
-	// MutationBytes bounds the rows that the lists of one mutation return. Beyond it the mutation
-	// is rejected. Zero means 32 MiB.
-	MutationBytes int
+	Channels                 int
+	LiveQueriesPerConnection int
+	LiveQueries              int
+	QueueMessages            int
+	QueueBytes               int
+	DroppedFrames            int
+	PresenceBytes            int
+	StateBytes               int
+	PublishBatch             int
+	ObjectWaits              int
+	ObjectWaitsPerClient     int
+	ResultBytes              int
+	TotalResultBytes         int
+	RelatedBytes             int
+	RowGuards                int
+	DocumentBytes            int
+	MutationBytes            int
 }
 
 func (o Options) withDefaults() Options {

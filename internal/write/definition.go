@@ -10,51 +10,26 @@ import (
 
 // Definition declares a write. It has one of Insert, Upsert, Update, Increment, Delete, Steps and
 // SQL. Increment may also stand beside Update or Upsert, and Decrement alone or beside Update and
-// Increment.
+// Increment. The public tidewire.Write documents its fields.
 type Definition struct {
-	// Entity names the entity of the record that is written. It is empty with Steps and SQL.
-	Entity string
-	// Insert makes a record of these columns.
-	Insert map[string]any
-	// Upsert sets these columns of the record that has the given key, under the rules for updates.
-	// If there is none, it inserts one, under the rules for inserts.
-	Upsert map[string]any
-	// On is the unique key by which Upsert finds the record. Nil means the primary key.
-	On []string
-	// InsertOnly are the columns of Upsert that an existing record keeps, beside its keys.
-	InsertOnly []string
-	// Update sets these columns of the record with the key that the client gives, in parameters
-	// that are called like the columns of the key.
-	Update map[string]any
-	// Increment adds these amounts to columns of the record with that key. NULL counts as 0.
-	Increment map[string]any
-	// Decrement subtracts these amounts, which must be given and positive.
-	Decrement map[string]any
-	// Where takes the place of the key: the write applies to each visible row that meets this
-	// condition, up to 1,000. The result is {"count": n}.
-	Where string
-	// MayHide lets an update hide its row. The entity's Visible judges the new row with these
-	// columns at their old values.
-	MayHide []string
-	// Delete deletes the record with that key.
-	Delete bool
-	// Steps are several writes that are applied together or not at all. They need [NewSteps].
-	Steps []Step
-	// SQL are statements that are run one after another.
-	SQL []string
-	// Conflict makes an Update end with CONFLICT if somebody else has changed the same columns.
-	Conflict bool
-	// WithholdRows keeps the RETURNING rows of SQL from the client, whose result is then null.
+	Entity       string
+	Insert       map[string]any
+	Upsert       map[string]any
+	On           []string
+	InsertOnly   []string
+	Update       map[string]any
+	Increment    map[string]any
+	Decrement    map[string]any
+	Where        string
+	MayHide      []string
+	Delete       bool
+	Steps        []Step
+	SQL          []string
+	Conflict     bool
 	WithholdRows bool
-	// RevealRows sends those rows to every caller as they are, with hidden columns and whatever the
-	// queries show. Without it or WithholdRows, RETURNING may have only columns of the written
-	// table, which are filtered by their row, and expressions over them, which are not.
-	RevealRows bool
-	// RowSecurity runs SQL under the role and the settings of the actor: see [live.RowSecurity].
-	RowSecurity bool
-	// Unfiltered says that SQL is meant to get past rules and PostgreSQL's policies. It only
-	// removes warnings, such as the [live.RowSecurityWarning].
-	Unfiltered bool
+	RevealRows   bool
+	RowSecurity  bool
+	Unfiltered   bool
 }
 
 // kinds counts the kinds of write that a definition has.

@@ -13,23 +13,15 @@ import (
 	"github.com/tidewire/tidewire/internal/base/rejection"
 )
 
-// Grant is what an authenticator gives a connection.
+// Grant is what an authenticator gives a connection. The public tidewire.Grant documents its
+// fields.
 type Grant struct {
-	Actor Actor
-	// ExpiresAt is when the grant must be decided again. Zero means never.
+	Actor     Actor
 	ExpiresAt time.Time
-	// Refresh decides again. A nil grant means no, an error that it could not decide: the
-	// connection is kept and asked for again, for five to ten minutes. Nil closes an expired
-	// connection with 1008, so that the client comes back with a fresh credential.
-	Refresh func(ctx context.Context) (*Grant, error)
-	// Session marks a grant that stands for a server-side session, such as a cookie's. The client
-	// is not told of ExpiresAt, and Node.Reauthorize calls Refresh.
-	Session bool
-	// Data is JSON for the client's welcome frame. Nil means none.
-	Data json.RawMessage
-	// Revoked reports whether the credential has been withdrawn. It is called when a connection
-	// takes the grant and by Node.DisconnectRevoked, from any goroutine. Nil means never.
-	Revoked func() bool
+	Refresh   func(ctx context.Context) (*Grant, error)
+	Session   bool
+	Data      json.RawMessage
+	Revoked   func() bool
 }
 
 // Expired reports whether the grant must be decided again. No grant never expires.

@@ -78,39 +78,18 @@ func (p Policy) hub() hub.Policy {
 	return hub.DropNewest
 }
 
-// Options declares channels.
+// Options declares channels. The public tidewire.ChannelOptions documents its fields.
 type Options struct {
-	// Guard decides who may do what. Nil denies everything to clients; the application can still
-	// publish.
-	Guard access.Guard
-	// Row also lets a row of the database decide, after Guard. Nil means that Guard alone does.
-	Row *access.RowGuard
-	// Incoming sees each client message that Guard allows, in the client's order. It may change the
-	// message, reject it with an [access.Refusal], or return [ErrHandled]. After any other error
-	// the client retries with the same ID. Nil publishes messages as they are.
-	Incoming func(ctx context.Context, m *Incoming) error
-	// State returns data for a subscriber that does not resume from a position. It runs after the
-	// position is taken, so no later message is missing, but some may already be part of the state.
-	// It needs History. Nil sends none.
-	State func(ctx context.Context, a access.Access) (any, error)
-	// Presence keeps a roster.
-	Presence bool
-	// PresenceData returns a member's presence data, which replaces whatever the client sends. It
-	// runs each time Guard allows presence, so Node.Reauthorize updates the data. It needs
-	// Presence. Nil lets clients choose their data.
-	PresenceData func(ctx context.Context, a access.Access) (any, error)
-	// Policy is for slow subscribers. Zero means [CatchUp] with History, and [DropNewest]
-	// without.
-	Policy Policy
-	// History keeps the last messages, so that a client which comes back in time misses none. Nil
-	// keeps none.
-	History *History
-	// FlushInterval batches the messages to each subscriber for up to this long, at most a second.
-	// It saves CPU on busy channels and adds latency. Zero sends at once.
+	Guard         access.Guard
+	Row           *access.RowGuard
+	Incoming      func(ctx context.Context, m *Incoming) error
+	State         func(ctx context.Context, a access.Access) (any, error)
+	Presence      bool
+	PresenceData  func(ctx context.Context, a access.Access) (any, error)
+	Policy        Policy
+	History       *History
 	FlushInterval time.Duration
-	// Webhooks are the events that the node's Options.Webhook gets about these channels: occupied,
-	// vacated and, with Presence, joined and left.
-	Webhooks []webhooks.Type
+	Webhooks      []webhooks.Type
 }
 
 // declared is a declaration of channels.

@@ -16,16 +16,11 @@ import (
 )
 
 // History is what a channel keeps of its messages, so that a client that was away, or too slow,
-// gets what it missed.
+// gets what it missed. The public tidewire.History documents its fields.
 type History struct {
-	// Size is the number of messages kept. Zero means 100.
-	Size int
-	// TTL is how long a message is kept, at most a hundred years. Zero means an hour.
-	TTL time.Duration
-	// Bytes bounds the messages kept together. Zero means 4 MiB.
-	Bytes int64
-	// AckWindow is how many messages a client that acknowledges may leave unacknowledged before it
-	// counts as slow. Zero means 64.
+	Size      int
+	TTL       time.Duration
+	Bytes     int64
 	AckWindow int
 }
 

@@ -45,34 +45,17 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Mutation declares a write that clients may ask for.
+// Mutation declares a write that clients may ask for. The public tidewire.Mutation documents its
+// fields.
 type Mutation struct {
-	// Name is the name by which clients ask for it.
-	Name string
-	// Aliases are names of earlier versions: a write may wait in a browser for months.
-	Aliases []string
-	// Guard decides who may do it: Access.Action is [access.Mutate], Access.Channel the name. Nil
-	// denies it to clients.
-	Guard access.Guard
-	// Run does it. Drivers make it of a function: see Mutate in package postgres and in package
-	// sqlite.
-	Run mutation.Runner
-	// Write does it without a function, in place of Run.
-	Write *write.Definition
-	// Require is a condition over the input and the actor, in the language of an entity's rules,
-	// such as "$id IN WRITABLE ticket". Unless it is true, the response is WRITE_FORBIDDEN. It is
-	// checked first in the mutation's transaction, which must be one of the node's database. A Run
-	// that is no [mutation.Mutation] has none, so it is checked before each attempt. Empty means
-	// TRUE.
-	Require string
-	// Claims lists the claims that Guard, Run and the entity's policy read. A write runs only with
-	// the values that it was made with. Nil means all but those of the token itself, such as exp.
-	Claims []string
-	// Input declares limits, defaults and aliases of inputs. They apply before Require, and a
-	// failure is INPUT_INVALID with its fields. Inputs that it does not list are not affected.
-	Input []inputs.Field
-	// Webhooks may have "committed", which stores an event in the mutation's transaction for the
-	// node's Options.Webhook. That transaction must be one of the node's database.
+	Name     string
+	Aliases  []string
+	Guard    access.Guard
+	Run      mutation.Runner
+	Write    *write.Definition
+	Require  string
+	Claims   []string
+	Input    []inputs.Field
 	Webhooks []webhooks.Type
 }
 

@@ -31,15 +31,10 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Options declares objects.
+// Options declares objects. The public tidewire.ObjectOptions documents its fields.
 type Options struct {
-	// Guard decides what clients may do: [access.Subscribe] is to wait, to read and to follow the
-	// log, [access.Publish] to publish, to append, to trim the log and to close. Access.Channel is
-	// the object's id. Nil denies everything to clients; backends with an API key may do
-	// everything.
 	Guard access.Guard
-	// Row also lets a row of the database decide, after Guard. Nil means that Guard alone does.
-	Row *access.RowGuard
+	Row   *access.RowGuard
 }
 
 // declared is a declaration of objects.

@@ -14,29 +14,18 @@ import (
 	"unicode/utf8"
 )
 
-// Field declares one input of a mutation.
+// Field declares one input of a mutation. The public tidewire.Input documents its fields.
 type Field struct {
-	// Name is that of the input, or "lines.qty" for a member of each item of the list "lines".
-	Name string
-	// Aliases are former names, which clients may still send. Those of a member have no dot.
-	Aliases []string
-	// Type is bool, int, number, text, uuid, date, timestamp, timestamptz or bytes. Empty means
-	// whatever the other limits and the column accept.
-	Type string
-	// List makes the input a list. Type, Range and In then apply to each item.
-	List bool
-	// Optional allows the input to be absent or null.
+	Name     string
+	Aliases  []string
+	Type     string
+	List     bool
 	Optional bool
-	// Default is the value of an absent input. Nil means none.
-	Default any
-	// Max bounds the bytes of a text, or the items of a list. Zero means no bound.
-	Max int
-	// Length bounds the code points of a text, or the items of a list.
-	Length Bounds
-	// Range bounds a number, which may be sent as a string.
-	Range Bounds
-	// In lists the allowed strings, numbers or booleans. Nil allows all.
-	In []any
+	Default  any
+	Max      int
+	Length   Bounds
+	Range    Bounds
+	In       []any
 }
 
 // Bounds are inclusive limits. Each is a number, or nil for none.
