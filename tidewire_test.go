@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/client"
@@ -20,7 +21,9 @@ import (
 )
 
 // setByNode lists the fields of private structs that a program has no reason to set.
-var setByNode = []string{"EntityVisible", "Implicit", "NeedsRules"}
+var setByNode = []string{
+	"EntityVisible", "Generated", "GuardInputs", "GuardIsPublic", "Implicit", "NeedsRules",
+}
 
 // implementations has a value for each interface that a declaration can hold.
 var implementations = []any{
@@ -44,6 +47,10 @@ func fill(v reflect.Value) {
 	case reflect.Func:
 		v.Set(reflect.MakeFunc(v.Type(), nil))
 	case reflect.Struct:
+		if v.Type() == reflect.TypeFor[time.Time]() {
+			v.Set(reflect.ValueOf(time.Unix(1, 0)))
+			return
+		}
 		fill(v.Field(0))
 	case reflect.Interface:
 		fits := func(value any) bool { return reflect.TypeOf(value).Implements(v.Type()) }

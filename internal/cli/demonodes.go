@@ -18,7 +18,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidewire/tidewire"
 	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/internal/cli/demo"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -217,7 +216,7 @@ func (d *demoCmd) runNode(ctx context.Context, p *program, o demo.Options) error
 			o.Logger.Error("cluster engine stopped", "error", err)
 		}
 	})
-	o.Name, o.Cluster, o.Stdout = d.Node, &tidewire.Cluster{Store: store}, nil
+	o.Name, o.Cluster, o.Stdout = d.Node, store, nil
 	o.Ready = func(url string) { fmt.Fprintln(p.stdout, strings.TrimPrefix(url, "http://")) }
 	return demo.Run(ctx, o)
 }

@@ -91,12 +91,16 @@ func loadPublicPackages(t *testing.T) (packages []*types.Package) {
 // nodeMethods lists, by their type, the methods that are exported only so that the node or the
 // binary can call them. Their signatures may have private types.
 var nodeMethods = map[string][]string{
+	"Call": {"Narrowing"},
 	"Database": {
-		"AnalyzeSelect", "CheckPublishing", "CheckSQL", "CheckWrites", "Engine", "Evaluate",
-		"Obstacles", "PolicyCatalog", "Prefetch", "ProfileTable", "Read", "Run", "RunOrShare",
-		"RunShared", "Signature", "Since", "Survey", "Table",
+		"AnalyzeSelect", "CheckPooler", "CheckPublishing", "CheckSQL", "CheckWrites", "Engine",
+		"Evaluate", "Gate", "LockWaits", "ObserveOmissions", "Obstacles", "PolicyCatalog",
+		"Prefetch", "ProfileTable", "Read", "Run", "RunOrShare", "RunShared", "Signature", "Since",
+		"Survey", "Table",
 	},
-	"Row": {"Complete"},
+	"Row":    {"Complete"},
+	"Store":  {"AppendBatch"},
+	"Stream": {"AppendBatch"},
 }
 
 // A surface collects the private types that a user meets in exported declarations.

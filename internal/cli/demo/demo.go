@@ -52,7 +52,7 @@ type Options struct {
 	// Name and Cluster make the demo one of several nodes, which share Dir too. The page of many
 	// tabs is then missing: it is about one server.
 	Name    string
-	Cluster *tidewire.Cluster
+	Cluster stream.Store // what the nodes have in common
 	// Stdout receives the address and some commands to try. Nil discards them.
 	Stdout io.Writer
 	// Logger receives diagnostics. Nil means [slog.Default].
@@ -174,6 +174,10 @@ func newNode(secret []byte, key string, cards *sqlite.Database, o Options) (*tid
 	if err != nil {
 		return nil, fmt.Errorf("demo: %w", err)
 	}
+	var cluster *tidewire.Cluster
+	if o.Cluster != nil {
+		cluster = &tidewire.Cluster{Store: o.Cluster}
+	}
 	node, err := tidewire.New(tidewire.Options{
 		Authenticate:   tidewire.AuthenticateWith(jwt),
 		Reauthenticate: tidewire.ReauthenticateWith(jwt),
@@ -183,7 +187,7 @@ func newNode(secret []byte, key string, cards *sqlite.Database, o Options) (*tid
 		Logger:         o.Logger,
 		Streams:        o.Streams,
 		Name:           o.Name,
-		Cluster:        o.Cluster,
+		Cluster:        cluster,
 		Database:       cards,
 	})
 	if err != nil {
