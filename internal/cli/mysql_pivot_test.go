@@ -31,7 +31,7 @@ func TestMySQLFollowsAPivotTableWithoutAKey(t *testing.T) {
 	t.Parallel()
 	db := newMySQLApp(t, pivotSchema)
 	config, out := initProject(t, "--database", db.url)
-	wantInText(t, out, "team_user has no primary key, so only a subquery")
+	wantInText(t, out, "team_user: it has no primary key, so only rules")
 	wantInText(t, fileText(config), "id IN (SELECT team_id FROM team_user WHERE user_id = $actor.id)")
 
 	s := serve(t, openConfig+"database: "+db.url+pivotYAML, nil)

@@ -274,3 +274,15 @@ func TestMalformedMySQLURLShowsNoPassword(t *testing.T) {
 		}
 	}
 }
+
+func TestMySQLRefusesAComparisonOfTwoCollations(t *testing.T) {
+	t.Parallel()
+	db := newMySQLApp(t, `CREATE TABLE users (id int PRIMARY KEY, email varchar(99) COLLATE utf8mb4_unicode_ci);
+		CREATE TABLE bans (email varchar(99) COLLATE utf8mb4_general_ci PRIMARY KEY)`)
+	_, err := doctorSays(t, openConfig+"database: "+db.url+`
+entities: [{name: user, from: users, visible: id = $actor.id AND NOT EXISTS (SELECT 1 FROM bans b WHERE b.email = users.email)}]
+queries: [{name: me, entity: user, guard: authenticated}]`)
+	if !errors.Is(err, doctor.ErrUnwell) {
+		t.Errorf("doctor gives %v, but no read of the query can succeed", err)
+	}
+}

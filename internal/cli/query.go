@@ -118,6 +118,8 @@ func (c *queryCmd) follow(ctx context.Context, p *program, input any) error {
 		OnRefused: func(e *wire.Error) {
 			if e.Retry == 0 {
 				end(e)
+			} else if !c.Once && !c.Quiet {
+				fmt.Fprintf(p.stderr, "tidewire: the rows are out of date; trying again after: %v\n", e)
 			}
 			away.begins(e)
 		},

@@ -10,22 +10,27 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/server/config"
+	"github.com/tidewire/tidewire/storage/mysql"
 	"github.com/tidewire/tidewire/storage/postgres"
 )
 
 // validKey is the context key of the set of statements that [tryTogether] has found valid.
 type validKey struct{}
 
-// tryQuery has PostgreSQL prepare the statement of a query. That finds operators that a type
-// lacks, such as = for json.
+// tryQuery has the database prepare the statement of a query. On PostgreSQL that finds operators
+// that a type lacks, such as = for json, and on MySQL columns of different collations.
 func tryQuery(ctx context.Context, db feed.Database, q *query.Query) error {
-	pg, ok := db.(*postgres.Database)
-	if !ok {
+	pg, isPostgres := db.(*postgres.Database)
+	my, isMySQL := db.(*mysql.Database)
+	if !isPostgres && !isMySQL {
 		return nil
 	}
 	sql, err := statementOf(q)
 	if err != nil {
 		return err
+	}
+	if isMySQL {
+		return my.CheckCollations(ctx, sql)
 	}
 	if valid, _ := ctx.Value(validKey{}).(map[string]bool); valid[sql] {
 		return nil

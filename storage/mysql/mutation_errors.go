@@ -25,6 +25,8 @@ import (
 const (
 	errDuplicate    = 1062
 	errColumnDenied = 1143
+	errOutOfRange   = 1264
+	errWrongTime    = 1292
 	errTooLong      = 1406
 	errDeadlock     = 1213
 	errSignal       = 1644
@@ -91,7 +93,7 @@ var (
 	violatedKey     = regexp.MustCompile("[`\"]([^`\"]+)[`\"], CONSTRAINT .* FOREIGN KEY (\\(.*?\\))")
 )
 
-// withColumns adds the columns to the error of a constraint, or of a text that is too long.
+// withColumns adds the columns to the error of a constraint, or of a value that does not fit.
 func (tx *writeTx) withColumns(ctx context.Context, err error) error {
 	raised, ofServer := errors.AsType[*driver.MySQLError](err)
 	table := targetOf(tx.rejected)
@@ -103,6 +105,8 @@ func (tx *writeTx) withColumns(ctx context.Context, err error) error {
 	switch kind := constraintKinds[raised.Number]; {
 	case kind == mutation.NotNull || raised.Number == errTooLong:
 		mentions = sqltext.Quote(submatch(firstQuotedName, raised.Message))
+	case raised.Number == errOutOfRange || raised.Number == errWrongTime:
+		mentions = sqltext.Quote(submatch(lastQuotedName, raised.Message))
 	case kind == mutation.ForeignKey:
 		if key := violatedKey.FindStringSubmatch(raised.Message); key != nil {
 			table, mentions = key[1], key[2]

@@ -191,6 +191,8 @@ func (p *Plan) skipReason(t *survey.Table, o Options) string {
 		return "it belongs to a framework or a migration tool"
 	case t.Problem != "":
 		return t.Problem
+	case t.Def.Keyless:
+		return "it has no primary key, so only rules and includes can read it"
 	case strings.Contains(t.Schema, "."):
 		return "the name of its schema has a dot"
 	case unusable(t.Table) || slices.ContainsFunc(t.Def.Columns, func(c row.Column) bool { return unusable(c.Name) }):

@@ -130,7 +130,7 @@ func TestOnMySQLErrorsHaveTheirCodesAndColumns(t *testing.T) {
 		{add, object{}, "NOT_NULL [sku]"},
 		{add, object{"sku": "b", "price": 0}, "CHECK [price]"},
 		{add, object{"sku": "too long"}, "VALUE [sku]"},
-		{add, object{"sku": "b", "stock": 256}, "VALUE []"},
+		{add, object{"sku": "b", "stock": 256}, "VALUE [stock]"},
 		{add, object{"sku": "b", "latin": "🌊"}, "VALUE []"},
 		{w.declare(tidewire.Write{Entity: "good", Decrement: object{"stock": 2}}), object{"id": 1}, "VALUE []"},
 		{w.declare(tidewire.Write{Entity: "good", Delete: true}), object{"id": 1}, "RAISED []"},
