@@ -81,7 +81,7 @@ func (e *Engine) acquireOnce(ctx context.Context, client string, tp *template, i
 		return nil, err
 	}
 	in.Hash ^= tp.generation // subscribers of the replaced query must not get its frames
-	id := ident{t: tp, text: in.Text, copy: CopyOf(ctx)}
+	id := ident{t: tp, text: in.Text, copy: copyOf(ctx)}
 	if tp.policy != nil || p.delegation != nil {
 		canonical := []byte("null")
 		if len(actor) > 0 {

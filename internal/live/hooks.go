@@ -50,8 +50,8 @@ type spareKey struct{}
 // counted.
 func WithSpare(ctx context.Context) context.Context { return context.WithValue(ctx, spareKey{}, true) }
 
-// IsSpare reports whether a context comes from [WithSpare].
-func IsSpare(ctx context.Context) bool { return ctx.Value(spareKey{}) != nil }
+// isSpare reports whether a context comes from [WithSpare].
+func isSpare(ctx context.Context) bool { return ctx.Value(spareKey{}) != nil }
 
 type copyKey struct{}
 
@@ -61,8 +61,8 @@ func WithCopy(ctx context.Context, n int) context.Context {
 	return context.WithValue(ctx, copyKey{}, n)
 }
 
-// CopyOf returns the number that [WithCopy] has set, or 0.
-func CopyOf(ctx context.Context) int {
+// copyOf returns the number that [WithCopy] has set, or 0.
+func copyOf(ctx context.Context) int {
 	n, _ := ctx.Value(copyKey{}).(int)
 	return n
 }

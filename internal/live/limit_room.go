@@ -11,7 +11,7 @@ const maxDisplaced = 256
 
 // openOverSpares is open, for which spare subscriptions give way. It counts the refusals.
 func (o opening) openOverSpares(ctx context.Context, e *Engine) (*Entry, error) {
-	if IsSpare(ctx) {
+	if isSpare(ctx) {
 		return o.open(ctx, e)
 	}
 	room := e.opts.Room

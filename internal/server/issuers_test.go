@@ -26,7 +26,7 @@ func TestReloadRotatesJWTSecrets(t *testing.T) {
 	}
 	s.Loaded, s.Level = s.cfg, &slog.LevelVar{}
 	for _, step := range []string{"secret: " + current + ", previous_secrets: " + old, "secret: " + current} {
-		s.Reload(t.Context(), load(step), nil)
+		s.reload(t.Context(), load(step), nil)
 		for _, secret := range []string{old, current} {
 			token, _ := auth.Sign([]byte(secret), auth.Identity{Subject: "u", ExpiresAt: time.Now().Add(time.Hour)})
 			if _, err := s.Tokens.Verify(t.Context(), token); (err == nil) != strings.Contains(step, secret) {

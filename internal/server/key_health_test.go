@@ -141,7 +141,7 @@ func TestKeyHealthFollowsReloads(t *testing.T) {
 		if step.letter != "" {
 			keys.rotate(step.letter)
 		}
-		if err := s.Reload(t.Context(), decodeJWT(t, settings), nil); err != nil {
+		if err := s.reload(t.Context(), decodeJWT(t, settings), nil); err != nil {
 			t.Fatal(err)
 		}
 		severity, gauge := "", "0"

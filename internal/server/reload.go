@@ -11,10 +11,10 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Reload takes from another configuration what can change without harm, and logs which other keys
+// reload takes from another configuration what can change without harm, and logs which other keys
 // need a restart. It also reads the certificate and the key set again. Changed declarations must
 // pass the verdict. After an error, nothing has changed.
-func (s *Server) Reload(ctx context.Context, next config.Config, verdict Verdict) (err error) {
+func (s *Server) reload(ctx context.Context, next config.Config, verdict Verdict) (err error) {
 	now := &s.Loaded
 	changed := config.Differing("", reflect.ValueOf(*now), reflect.ValueOf(next))
 	var pair *keyPairState
@@ -74,8 +74,8 @@ func (s *Server) Reload(ctx context.Context, next config.Config, verdict Verdict
 	return nil
 }
 
-// ReloadFailed reports a configuration that could not be read or applied.
-func (s *Server) ReloadFailed(err error) {
+// reloadFailed reports a configuration that could not be read or applied.
+func (s *Server) reloadFailed(err error) {
 	s.configHealth.Set(reloadRejected)
 	s.Node.ReportReload(node.ReloadResult{Err: err})
 	if wire.AsError(err).Code == wire.CodeDatabaseUnavailable {
@@ -85,9 +85,9 @@ func (s *Server) ReloadFailed(err error) {
 	s.Log.Error("invalid configuration; keeping the previous one", "error", err)
 }
 
-// ReloadRequests delivers the requests of the admin API. The receiver reloads, and sends the
+// reloadRequests delivers the requests of the admin API. The receiver reloads, and sends the
 // outcome on the request's channel, which has room for it.
-func (s *Server) ReloadRequests() <-chan chan<- error { return s.reloads }
+func (s *Server) reloadRequests() <-chan chan<- error { return s.reloads }
 
 // requestReload waits for a reload. One that has begun goes on if ctx ends.
 func (s *Server) requestReload(ctx context.Context) error {

@@ -45,7 +45,7 @@ func TestReloadReportsEveryChangedKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Loaded, s.Level = config.Defaults(), new(slog.LevelVar)
-		if err := s.Reload(t.Context(), next, nil); err != nil {
+		if err := s.reload(t.Context(), next, nil); err != nil {
 			log.WriteString(strings.Replace(err.Error(), "CONFIG_INVALID: ", "[", 1)) // an empty declaration
 		}
 		if strings.Count(log.String(), "["+key) != 1 {

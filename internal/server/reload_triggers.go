@@ -37,7 +37,7 @@ func (s *Server) FollowReloads(ctx context.Context, r Reloads) {
 		case <-ctx.Done():
 			return
 		case <-r.Signals:
-		case outcome = <-s.ReloadRequests():
+		case outcome = <-s.reloadRequests():
 		case now := <-ticks:
 			if !watch.Due(r.Loader.Look(watch.Tried), now) {
 				continue
@@ -46,7 +46,7 @@ func (s *Server) FollowReloads(ctx context.Context, r Reloads) {
 		content := r.Loader.Look(watch.Tried) // first, so that no later change is missed
 		err := s.reloadFile(ctx, r)
 		if err != nil {
-			s.ReloadFailed(err)
+			s.reloadFailed(err)
 		} else {
 			r.Applied()
 		}
@@ -65,7 +65,7 @@ func (s *Server) reloadFile(ctx context.Context, r Reloads) error {
 	}
 	err = r.CheckFile(ctx, next)
 	if err == nil {
-		err = s.Reload(ctx, next, r.CheckDatabase)
+		err = s.reload(ctx, next, r.CheckDatabase)
 	}
 	if err != nil {
 		return again.Locate(err)

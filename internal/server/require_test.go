@@ -21,7 +21,7 @@ func TestReloadAppliesRequireToOpenConnections(t *testing.T) {
 	}
 
 	const require = `!actor.claims.guest && actor.id == 'p:ann'`
-	if err := s.Reload(t.Context(), decodeJWT(t, settings+`, require: "`+require+`"`), nil); err != nil {
+	if err := s.reload(t.Context(), decodeJWT(t, settings+`, require: "`+require+`"`), nil); err != nil {
 		t.Fatal(err)
 	}
 	wantRevoked(t, conn)
@@ -32,7 +32,7 @@ func TestReloadAppliesRequireToOpenConnections(t *testing.T) {
 		t.Errorf("member revoked: %v; loaded condition: %q", kept.Revoked(), s.Loaded.Auth.JWT.Require)
 	}
 
-	if err := s.Reload(t.Context(), decodeJWT(t, settings), nil); err != nil {
+	if err := s.reload(t.Context(), decodeJWT(t, settings), nil); err != nil {
 		t.Fatal(err)
 	}
 	connect(t, url, guest)

@@ -56,14 +56,14 @@ type Options struct {
 	// Retry dials again after a refusal with 503.
 	Retry bool
 	// Sample says on how many connections deliveries are read in detail: one in Sample. Zero means
-	// SampleEvery.
+	// sampleEvery.
 	Sample int
 	// Transport, if set, replaces WebSocket. It needs Say and ReadyCount, and its fleet only reads.
 	Transport Transport
 }
 
-// SampleEvery is the default of [Options].Sample.
-const SampleEvery = 50
+// sampleEvery is the default of [Options].Sample.
+const sampleEvery = 50
 
 // Fleet is many connections.
 type Fleet struct {
@@ -101,7 +101,7 @@ func Dial(ctx context.Context, o Options) (*Fleet, error) {
 		o.DialsAtOnce = 64
 	}
 	if o.Sample <= 0 {
-		o.Sample = SampleEvery
+		o.Sample = sampleEvery
 	}
 	u, err := url.Parse(o.URL)
 	if err != nil {

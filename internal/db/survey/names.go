@@ -35,8 +35,8 @@ type Denied struct{ Schemas, Tables, Functions []string }
 // step of an aggregate.
 type Operator struct{ Schema, Name, FunctionSchema, Function string }
 
-// UserSchema stands in a search path for the schema that has the name of the current role.
-const UserSchema = "$user"
+// userSchema stands in a search path for the schema that has the name of the current role.
+const userSchema = "$user"
 
 // Path returns the schemas of the sessions' search path.
 func (n Names) Path() []string { return splitPath(cmp.Or(n.SearchPath, `"$user", public`)) }
@@ -75,10 +75,10 @@ func splitPath(path string) []string {
 	return schemas
 }
 
-// Expand replaces [UserSchema] in a path by the owner of a SECURITY DEFINER function or, if definer
+// Expand replaces [userSchema] in a path by the owner of a SECURITY DEFINER function or, if definer
 // is empty, by all client roles.
 func (n Names) Expand(path []string, definer string) []string {
-	i := slices.Index(path, UserSchema)
+	i := slices.Index(path, userSchema)
 	switch {
 	case i < 0:
 		return path

@@ -295,9 +295,6 @@ func (r *Roster) AllHere() (all []Session) {
 	return all
 }
 
-// Owns reports whether owner speaks for the session.
-func (r *Roster) Owns(id, sess string, owner Owner) bool { return r.owned(id, sess, owner) != nil }
-
 func (m *member) show() shown {
 	v := wire.Member{ID: m.id, Data: m.data, Sessions: make([]string, 0, min(len(m.sessions), wire.SessionsListed))}
 	stays := make([]*int, 0, cap(v.Sessions))

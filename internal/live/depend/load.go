@@ -13,9 +13,9 @@ import (
 	"github.com/tidewire/tidewire/internal/query"
 )
 
-// MaxWatchedBytes bounds the rows that a read keeps of one inner table for one tracker. With more,
+// maxWatchedBytes bounds the rows that a read keeps of one inner table for one tracker. With more,
 // as with too many rows, the database decides about each change.
-const MaxWatchedBytes = 16 << 20
+const maxWatchedBytes = 16 << 20
 
 // Load reads the rows of new trackers of one query, and returns the number of statements. Where the
 // database allows it, one statement reads a table for all trackers.
@@ -88,7 +88,7 @@ func (t *Tracker) mayCancel(bit uint64) bool { return t.MaxBytes > 0 && bit != 0
 
 // sinkOf returns a sink that fills the watchers of one watch, within the limits of t.
 func (t *Tracker) sinkOf(watchers []*watcher, bit uint64, maxRows int) rowstream.Sink {
-	maxBytes := min(cmp.Or(t.MaxBytes, MaxWatchedBytes), MaxWatchedBytes)
+	maxBytes := min(cmp.Or(t.MaxBytes, maxWatchedBytes), maxWatchedBytes)
 	bytes := make([]int, len(watchers))
 	var waste rowstream.Waste
 	sink := rowstream.Sink{Take: func(at int, r row.Row) error {

@@ -24,7 +24,7 @@ type Tracker struct {
 	// OldRows is that of the router which the tracker will join, or nil. With it, [Load] keeps
 	// fewer rows.
 	OldRows *oldrows.Store
-	// MaxBytes lowers [MaxWatchedBytes], and lets [Load] cancel a statement whose rows exceed it.
+	// MaxBytes lowers [maxWatchedBytes], and lets [Load] cancel a statement whose rows exceed it.
 	// The caller then loads again with a new tracker that has the same Oversized. Zero means that
 	// every statement is read to its end.
 	MaxBytes int

@@ -74,7 +74,7 @@ type API struct {
 	writes  writeCounts
 	samples samples
 	advice  adviceCache
-	config  atomic.Pointer[NodeConfig]
+	config  atomic.Pointer[nodeConfig]
 	digest  atomic.Value // a string
 	reloads reloads
 }
@@ -82,7 +82,7 @@ type API struct {
 // New returns an API that observes the clients and mutations. It starts nothing: see [API.Run].
 func New(c Config) *API {
 	a := &API{Config: c, instance: strings.ToLower(rand.Text()[:6]), links: newUsedLinks(c.Cluster)}
-	a.config.Store(&NodeConfig{LoadedAt: time.Now().UTC()})
+	a.config.Store(&nodeConfig{LoadedAt: time.Now().UTC()})
 	c.Sessions.Observe(observer{a})
 	c.Mutations.Observe = a.mutated
 	c.Documents.Rejected = a.rejected

@@ -13,8 +13,8 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// NodeConfig is the state of a node's configuration.
-type NodeConfig struct {
+// nodeConfig is the state of a node's configuration.
+type nodeConfig struct {
 	Node     string    `json:"node"`
 	LoadedAt time.Time `json:"loadedAt"`
 	Digest   string    `json:"digest,omitempty"`  // of the settings in force that all nodes share
@@ -27,7 +27,7 @@ type NodeConfig struct {
 
 // ReportReload records the outcome of a reload. Calls must not overlap.
 func (a *API) ReportReload(applied, pending []string, err error) {
-	next := NodeConfig{LoadedAt: time.Now().UTC(), Applied: slices.Clone(applied), Pending: slices.Clone(pending)}
+	next := nodeConfig{LoadedAt: time.Now().UTC(), Applied: slices.Clone(applied), Pending: slices.Clone(pending)}
 	if err != nil {
 		next = a.config.Load().rejectedWith(err)
 	}
@@ -37,7 +37,7 @@ func (a *API) ReportReload(applied, pending []string, err error) {
 // ReportDigest records the digest of the settings in force.
 func (a *API) ReportDigest(digest string) { a.digest.Store(digest) }
 
-func (c NodeConfig) rejectedWith(err error) NodeConfig {
+func (c nodeConfig) rejectedWith(err error) nodeConfig {
 	c.Rejected, c.Code = true, wire.CodeConfigInvalid
 	if wire.AsError(err).Code == wire.CodeDatabaseUnavailable {
 		c.Code = wire.CodeDatabaseUnavailable
@@ -47,7 +47,7 @@ func (c NodeConfig) rejectedWith(err error) NodeConfig {
 }
 
 // failure is the response to a reload that this node rejected.
-func (c NodeConfig) failure(outcome string) error {
+func (c nodeConfig) failure(outcome string) error {
 	if c.Code == wire.CodeDatabaseUnavailable {
 		return wire.Busy(c.Code, outcome+": "+c.Error)
 	}
@@ -55,7 +55,7 @@ func (c NodeConfig) failure(outcome string) error {
 }
 
 // localConfig omits the error unless the key is an admin's, because it can quote the file.
-func (a *API) localConfig(r *http.Request) NodeConfig {
+func (a *API) localConfig(r *http.Request) nodeConfig {
 	c := *a.config.Load()
 	c.Digest, _ = a.digest.Load().(string)
 	if c.Node = a.node(); keyOf(r).Role != access.RoleAdmin {
@@ -64,9 +64,9 @@ func (a *API) localConfig(r *http.Request) NodeConfig {
 	return c
 }
 
-func (a *API) gatherConfig(r *http.Request, local NodeConfig) List[NodeConfig] {
-	l := gather(a, r, []NodeConfig{local})
-	slices.SortFunc(l.Items, func(a, b NodeConfig) int { return strings.Compare(a.Node, b.Node) })
+func (a *API) gatherConfig(r *http.Request, local nodeConfig) List[nodeConfig] {
+	l := gather(a, r, []nodeConfig{local})
+	slices.SortFunc(l.Items, func(a, b nodeConfig) int { return strings.Compare(a.Node, b.Node) })
 	return l
 }
 

@@ -55,7 +55,7 @@ func (a *API) clusterFindings(r *http.Request, asked, unanswered int) (found []f
 }
 
 // digestFindings reports nodes whose settings differ. Nodes that report no digest are left out.
-func digestFindings(configs []NodeConfig) []finding.Finding {
+func digestFindings(configs []nodeConfig) []finding.Finding {
 	nodes := map[string][]string{}
 	for _, c := range configs {
 		if c.Digest != "" {

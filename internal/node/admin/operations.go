@@ -15,8 +15,8 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// Operation is a mutation, read or save that takes or took over a second.
-type Operation struct {
+// operation is a mutation, read or save that takes or took over a second.
+type operation struct {
 	Node   string    `json:"node"`
 	Kind   string    `json:"kind"`
 	Name   string    `json:"name"`
@@ -46,8 +46,8 @@ func OutcomeOf(err error) string {
 	return string(code)
 }
 
-func (a *API) operationOf(r activity.Record) Operation {
-	op := Operation{
+func (a *API) operationOf(r activity.Record) operation {
+	op := operation{
 		Node: a.node(), Kind: r.Kind, Name: r.Name, Actors: r.Actors, Began: r.Began.UTC(), Outcome: r.Outcome,
 		DurationMs: milliseconds(r.Times.Total()), PhasesMs: map[string]float64{}, Blockers: r.Blockers,
 	}
@@ -68,12 +68,12 @@ func (a *API) listOperations(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	first := func(all []Operation) []Operation {
+	first := func(all []operation) []operation {
 		slices.SortStableFunc(all, compareOperations)
 		return all[:min(limit, len(all))]
 	}
 	actor := r.URL.Query().Get("actor")
-	var local []Operation
+	var local []operation
 	for _, record := range append(a.Activity.Running(activity.Slow), a.Activity.Finished()...) {
 		if actor == "" || slices.Contains(record.Actors, actor) {
 			op := a.operationOf(record)
@@ -83,7 +83,7 @@ func (a *API) listOperations(r *http.Request) (any, error) {
 			local = append(local, op)
 		}
 	}
-	if slices.ContainsFunc(local, func(op Operation) bool { return op.Inputs != nil }) {
+	if slices.ContainsFunc(local, func(op operation) bool { return op.Inputs != nil }) {
 		a.record(r, keyOf(r))
 	}
 	l := gather(a, r, first(local))
@@ -91,7 +91,7 @@ func (a *API) listOperations(r *http.Request) (any, error) {
 	return l, nil
 }
 
-func compareOperations(a, b Operation) int {
+func compareOperations(a, b operation) int {
 	switch {
 	case a.Outcome == "" && b.Outcome == "":
 		return a.Began.Compare(b.Began)

@@ -44,7 +44,7 @@ func TestDifferingDigestsAreAFinding(t *testing.T) {
 		{"2", "1", "Nodes apply different configurations: 1 on b; 2 on a."},
 	} {
 		got := ""
-		for _, f := range digestFindings([]NodeConfig{{Node: "a", Digest: c.a}, {Node: "b", Digest: c.b}}) {
+		for _, f := range digestFindings([]nodeConfig{{Node: "a", Digest: c.a}, {Node: "b", Digest: c.b}}) {
 			got += f.Message
 		}
 		if got != c.want {

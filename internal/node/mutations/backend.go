@@ -51,7 +51,7 @@ func (ms *Mutations) oneAs(w http.ResponseWriter, r *http.Request) error {
 		Actor json.RawMessage `json:"actor"`
 		request
 	}
-	if err := rest.Decode(w, r, MaxBody, &in); err != nil {
+	if err := rest.Decode(w, r, maxBody, &in); err != nil {
 		return err
 	}
 	actor, err := userOf(in.Actor)

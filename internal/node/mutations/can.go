@@ -40,7 +40,7 @@ func (ms *Mutations) answerCan(w http.ResponseWriter, r *http.Request) (bool, er
 		Operation write.Operation `json:"operation"`
 		ID        json.RawMessage `json:"id"`
 	}
-	if err := rest.Decode(w, r, MaxBody, &in); err != nil {
+	if err := rest.Decode(w, r, maxBody, &in); err != nil {
 		return false, err
 	}
 	actor, err := userOf(in.Actor)

@@ -25,8 +25,8 @@ import (
 
 // Bounds of one request.
 const (
-	MaxBody  = 256 << 10 // bytes
-	MaxBatch = 250       // mutations
+	maxBody  = 256 << 10 // bytes
+	maxBatch = 250       // mutations
 	// maxResults is how many bytes of results end a batch: the rest of it is sent again.
 	maxResults = 1 << 20
 )
@@ -166,7 +166,7 @@ func (ms *Mutations) problem(err error) rest.Problem {
 // one is POST /v1/mutations/{name}.
 func (ms *Mutations) one(ctx context.Context, w http.ResponseWriter, r *http.Request, c client) error {
 	var in request
-	if err := rest.Decode(w, r, MaxBody, &in); err != nil {
+	if err := rest.Decode(w, r, maxBody, &in); err != nil {
 		return err
 	}
 	a, err := ms.run(ctx, c, keyedRequest{idempotencyKey(r), r.PathValue("name"), in})
@@ -192,11 +192,11 @@ func (ms *Mutations) batch(ctx context.Context, w http.ResponseWriter, r *http.R
 	var in struct {
 		Mutations []batchRequest `json:"mutations"`
 	}
-	if err := rest.Decode(w, r, MaxBody, &in); err != nil {
+	if err := rest.Decode(w, r, maxBody, &in); err != nil {
 		return err
 	}
-	if len(in.Mutations) > MaxBatch {
-		return wire.Errorf(wire.CodeBodyTooLarge, "a request has at most %d mutations", MaxBatch)
+	if len(in.Mutations) > maxBatch {
+		return wire.Errorf(wire.CodeBodyTooLarge, "a request has at most %d mutations", maxBatch)
 	}
 	for i, m := range in.Mutations {
 		if err := m.Rebase.check(i); err != nil {

@@ -83,7 +83,7 @@ func (ms *Mutations) LookUp(
 
 // keysByStore reads the data of a lookup. The keys that cannot be looked up are under nil.
 func (ms *Mutations) keysByStore(data []byte) (map[answerFinder][]string, error) {
-	invalid := wire.Errorf(wire.CodeDataInvalid, "data must have at most %d idempotency keys, in lists by the names of their mutations", MaxBatch)
+	invalid := wire.Errorf(wire.CodeDataInvalid, "data must have at most %d idempotency keys, in lists by the names of their mutations", maxBatch)
 	var byName map[string][]string
 	if err := json.Unmarshal(data, &byName); err != nil {
 		return nil, invalid
@@ -95,7 +95,7 @@ func (ms *Mutations) keysByStore(data []byte) (map[answerFinder][]string, error)
 		for _, key := range keys {
 			count++
 			switch {
-			case count > MaxBatch || len(key) > mutation.MaxKey:
+			case count > maxBatch || len(key) > mutation.MaxKey:
 				return nil, invalid
 			case isSecret(key):
 				byStore[store] = append(byStore[store], key)

@@ -3,7 +3,7 @@
 //
 // # Bounds
 //
-// At most [PerClient] mutations of one client run at once, and some more wait. So repetitions that
+// At most [perClient] mutations of one client run at once, and some more wait. So repetitions that
 // wait for one another in the database leave its connections to others. Clients share the rate of
 // writes over HTTP; a batch counts for less than its mutations alone.
 //

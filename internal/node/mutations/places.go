@@ -7,10 +7,10 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
-// PerClient is how many mutations of one client run at once on a node. perClientWaits is how many
+// perClient is how many mutations of one client run at once on a node. perClientWaits is how many
 // more may wait for that.
 const (
-	PerClient      = 4
+	perClient      = 4
 	perClientWaits = 60
 )
 
@@ -33,10 +33,10 @@ func (p *places) enter(ctx context.Context, client string) (leave func(), err er
 		if p.of == nil {
 			p.of = map[string]*line{}
 		}
-		l = &line{run: make(chan struct{}, PerClient)}
+		l = &line{run: make(chan struct{}, perClient)}
 		p.of[client] = l
 	}
-	full := l.all >= PerClient+perClientWaits
+	full := l.all >= perClient+perClientWaits
 	if !full {
 		l.all++
 	}

@@ -41,9 +41,6 @@ func (o *Objects) Waiting() int { return o.Requests.PlacesTaken() }
 // Disconnect ends the requests of an actor that wait. Nothing reaches them after it returns.
 func (o *Objects) Disconnect(actor string) { o.Requests.Disconnect(actor) }
 
-// DisconnectAll ends the waiting requests of all clients.
-func (o *Objects) DisconnectAll() { o.Requests.Reconnect(0) }
-
 // DisconnectRevoked ends the waiting requests whose credential is revoked.
 func (o *Objects) DisconnectRevoked() { o.Requests.DisconnectRevoked() }
 

@@ -16,13 +16,13 @@ const drainChunk = 256
 // has a word for that.
 func (s *Session) SendAway(after time.Duration) bool { return s.say(wire.Reconnect(after)) }
 
-// Spread has every client connect again, in its own slot of the window. Those that cannot be told
+// spread has every client connect again, in its own slot of the window. Those that cannot be told
 // are closed.
-func (sv *Server) Spread(window time.Duration) {
+func (sv *Server) spread(window time.Duration) {
 	sv.SpreadChosen(window, func(*access.Grant) bool { return true })
 }
 
-// SpreadChosen is [Server.Spread] for the clients with the chosen grants.
+// SpreadChosen is [Server.spread] for the clients with the chosen grants.
 func (sv *Server) SpreadChosen(window time.Duration, chosen func(*access.Grant) bool) {
 	window = max(window, 0)
 	var all []*Session

@@ -44,7 +44,7 @@ func (h *Holder) Hold(actor string) (release func()) {
 // Reconnect implements [clients.Holder].
 func (h *Holder) Reconnect(window time.Duration) {
 	h.Arrivals.NoteAll()
-	h.Spread(window)
+	h.spread(window)
 }
 
 // List implements [clients.Holder].

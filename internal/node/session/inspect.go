@@ -42,8 +42,8 @@ func (s *Session) Since() time.Time { return time.Unix(int64(s.since), 0).UTC() 
 // Disconnect is [Server.Disconnect] for one connection.
 func (s *Session) Disconnect() { s.banish("disconnected") }
 
-// SubscriptionStats describes a subscription to a channel or a live query.
-type SubscriptionStats struct {
+// subscriptionStats describes a subscription to a channel or a live query.
+type subscriptionStats struct {
 	Channel string `json:"channel,omitempty"`
 	Query   string `json:"query,omitempty"`
 	Input   string `json:"input,omitempty"` // of the query, as the client sent it
@@ -53,13 +53,13 @@ type SubscriptionStats struct {
 }
 
 // Subscriptions describes up to limit subscriptions, and returns how many there are.
-func (s *Session) Subscriptions(limit int) (list []SubscriptionStats, total int) {
+func (s *Session) Subscriptions(limit int) (list []subscriptionStats, total int) {
 	places := s.all()
 	for _, p := range places[:min(limit, len(places))] {
 		c, channel := p.command(), p.sub.Channel()
 		queued, missed := s.conn.Backlog(channel)
 		position, _ := s.conn.Position(channel)
-		stats := SubscriptionStats{Channel: c.Channel, Query: c.Query, Queued: queued, Missed: missed, Behind: position.Behind}
+		stats := subscriptionStats{Channel: c.Channel, Query: c.Query, Queued: queued, Missed: missed, Behind: position.Behind}
 		if !p.channel {
 			_, stats.Input, _ = strings.Cut(p.key, "\x00")
 		}

@@ -65,7 +65,7 @@ func decode(file []byte, getenv func(string) string, flags map[string]any, impor
 	if err := k.Load(confmap.Provider(settings, ""), nil); err != nil {
 		return Config{}, Errorf("%v", err)
 	}
-	env, err := EnvValues(getenv)
+	env, err := envValues(getenv)
 	if err != nil {
 		return Config{}, err
 	}

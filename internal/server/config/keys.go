@@ -217,8 +217,8 @@ func EnvName(path string) string {
 	return "TIDEWIRE_" + strings.ToUpper(strings.ReplaceAll(path, ".", "_"))
 }
 
-// EnvValues reads the variables that set keys. Empty variables are ignored.
-func EnvValues(getenv func(string) string) (map[string]any, error) {
+// envValues reads the variables that set keys. Empty variables are ignored.
+func envValues(getenv func(string) string) (map[string]any, error) {
 	values := map[string]any{}
 	for _, l := range Leaves("", reflect.TypeFor[Config]()) {
 		text := getenv(EnvName(l.Path))

@@ -29,7 +29,7 @@ func GivenKeys(file []byte, getenv func(string) string) (func(key string) bool, 
 	if err != nil {
 		return nil, err
 	}
-	env, err := EnvValues(getenv)
+	env, err := envValues(getenv)
 	if err != nil {
 		return nil, err
 	}

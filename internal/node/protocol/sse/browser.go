@@ -44,8 +44,8 @@ type Reconnects struct {
 	DrainWindow, WriteTimeout time.Duration
 }
 
-// Wrap returns a handler for a route that streams events.
-func (c Reconnects) Wrap(handle http.HandlerFunc) http.HandlerFunc {
+// wrap returns a handler for a route that streams events.
+func (c Reconnects) wrap(handle http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !fromEventSource(r) {
 			handle(w, r)

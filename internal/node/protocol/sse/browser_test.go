@@ -33,7 +33,7 @@ func respond(r *http.Request, draining bool, err error) *httptest.ResponseRecord
 	w := httptest.NewRecorder()
 	problems := rest.Problems{Refused: func(wire.Code) {}, Logger: slog.New(slog.DiscardHandler)}
 	reconnects := Reconnects{Draining: func() bool { return draining }, DrainWindow: 20 * time.Second}
-	reconnects.Wrap(func(w http.ResponseWriter, _ *http.Request) {
+	reconnects.wrap(func(w http.ResponseWriter, _ *http.Request) {
 		if err != nil {
 			problems.Write(w, err)
 			return

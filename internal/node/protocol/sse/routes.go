@@ -49,7 +49,7 @@ func routes(a *accept.Acceptor, form hub.Form) (routes []rest.Route) {
 
 // KeepReconnecting wraps a route that streams events in the [Reconnects] of a node.
 func KeepReconnecting(a *accept.Acceptor, handle http.HandlerFunc) http.HandlerFunc {
-	return Reconnects{Draining: a.Draining, DrainWindow: a.DrainWindow, WriteTimeout: a.WriteTimeout}.Wrap(handle)
+	return Reconnects{Draining: a.Draining, DrainWindow: a.DrainWindow, WriteTimeout: a.WriteTimeout}.wrap(handle)
 }
 
 var cors = browser.CORS{Headers: "Authorization, Last-Event-ID"}
