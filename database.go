@@ -104,8 +104,9 @@ func (e Entity) toNode() node.Entity {
 	}
 }
 
-// A RowPolicy decides in Go whether an actor may see a row. actor is a JSON object with the id and
-// the claims. Calls come from several goroutines, also for a row that has just left a result.
+// A RowPolicy decides in Go whether an actor may see a row. actor is a flat JSON object of the id
+// and the claims, such as {"id":"ann","org":7}. Calls come from several goroutines, also for a row
+// that has just left a result.
 //
 // An error means that the policy could not decide. The row then stays shown or hidden, and the
 // policy is asked again. After ten minutes of errors, the row is hidden.
@@ -126,12 +127,23 @@ type PolicyRow struct{ row live.PolicyRow }
 // Value returns the value of a column. It returns false if the table has no such column.
 func (r PolicyRow) Value(column string) (Value, bool) { return r.row.Value(column) }
 
-// A Value is one cell of a row. Its methods IsNull, Bool, Int, Float, Text and Time read it by the
-// type of its column. String returns any value as PostgreSQL writes it, and Kind its [ValueKind].
+// A Value is one cell of a row. Each of its methods Bool, Int, Float, Text and Time reads the
+// values of one [ValueKind], and is meaningless for NULL and for any other kind: Int of a text is
+// zero. So a policy tests Kind first. String returns any value as PostgreSQL writes it.
 type Value = row.Value
 
 // ValueKind is the type of a [Value]. Its method String returns the name of the type.
 type ValueKind = row.Kind
+
+// These are the usual kinds of a [Value]. SQLite has only NULL, integers, floats, texts and bytes.
+const (
+	KindNull  ValueKind = row.Null
+	KindBool  ValueKind = row.Bool
+	KindInt   ValueKind = row.Int
+	KindFloat ValueKind = row.Float
+	KindText  ValueKind = row.Text
+	KindTime  ValueKind = row.TimestampTZ
+)
 
 // A Rule is a named condition, which other conditions call like a function:
 // member(project_id, 'owner').

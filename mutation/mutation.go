@@ -17,16 +17,16 @@
 //
 //   - A function may run more than once, if the database asks for it (a deadlock, a serialization
 //     failure). So it has no effects outside of its transaction.
-//   - Keys are forgotten after [Options.Keep]. A client that repeats a write says how long ago it
+//   - Keys are forgotten after the node's KeepAnswers. A client that repeats a write says how long ago it
 //     sent it first. Past that time the write is refused with MUTATION_EXPIRED, since nobody knows
 //     whether it was done.
 //   - A conflict is not kept: nothing was done, and the next try may find none.
 //
 // # Databases
 //
-// A [Store] is a database as this package needs it. Implementations pass package mutationtest.
-// [Memory] is one for tests. Drivers make a [Mutation] of a function that takes their own
-// transactions.
+// A [Store] is a database as this package needs it. Tidewire's own pass
+// internal/testenv/mutationtest. [Memory] is one for tests. Drivers make a [Mutation] of a function
+// that takes their own transactions.
 package mutation
 
 import (

@@ -15,7 +15,7 @@ import (
 var ErrAgain = errors.New("mutation: the transaction has to be tried again")
 
 // Store is a database in which writes are done, with their keys. Its methods may be called from any
-// goroutine. Implementations pass package mutationtest.
+// goroutine. Tidewire's own pass internal/testenv/mutationtest.
 type Store interface {
 	// Write runs f in a transaction, and commits if f returns nil. Otherwise it rolls back and
 	// returns the error of f. It returns an error that wraps a [*Refusal] with the code

@@ -154,7 +154,8 @@ type Appended struct {
 	Duplicate bool
 }
 
-// Store keeps logs. Its methods may be used concurrently. Implementations pass package streamtest.
+// Store keeps logs. Its methods may be used concurrently. Tidewire's own pass
+// internal/testenv/streamtest.
 type Store interface {
 	// Append adds an entry. The store keeps data, so the caller must not change it afterwards.
 	Append(ctx context.Context, name string, data []byte, opts AppendOptions) (Appended, error)

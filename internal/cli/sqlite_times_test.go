@@ -117,6 +117,9 @@ func TestSQLiteKeepsFractionsAndFollowsTheApplicationsFormat(t *testing.T) {
 	if idsIn(body) != "" {
 		t.Errorf("a microsecond after the last row: %s", body)
 	}
-	b.sql("INSERT INTO events (id, created) VALUES (3, 1799150403000), (4, 1799150404000), (5, 1799150405000)")
-	wantStored(6, "2027-01-05T12:00:06.250Z", "1799150406250")
+	wantStored(3, "2027-01-05T12:00:02Z", "'2027-01-05 12:00:02'")                     // as Rails and Django write it
+	b.sql("INSERT INTO events (id, created) VALUES (4, '2027-01-05 12:00:03.000000')") // SQLAlchemy
+	wantStored(5, "2027-01-05T12:00:04Z", "'2027-01-05 12:00:04.000000'")
+	b.sql("INSERT INTO events (id, created) SELECT id + 5, 1799150400000 + id FROM events; INSERT INTO events (id, created) VALUES (11, 1799150405000)")
+	wantStored(12, "2027-01-05T12:00:06.250Z", "1799150406250")
 }

@@ -53,19 +53,19 @@ type bound struct {
 
 // boundTest is the part of a [bound] that == compares.
 type boundTest struct {
-	op    op
-	exact bool
-	bare  bool // as in node
-	collate  row.Collation
-	folding  row.Folding // as in node
-	null     bool        // the list has a NULL
-	known    Truth       // of opConst
-	boolean  bool        // the column holds Bool values
-	col      int
-	col2     int
-	value    row.Value
-	like     *likeTest
-	clock    *clockTest
+	op      op
+	exact   bool
+	bare    bool // as in node
+	collate row.Collation
+	folding row.Folding // as in node
+	null    bool        // the list has a NULL
+	known   Truth       // of opConst
+	boolean bool        // the column holds Bool values
+	col     int
+	col2    int
+	value   row.Value
+	like    *likeTest
+	clock   *clockTest
 }
 
 // likeTest has what only a LIKE needs, so that a [bound] stays within 128 bytes.

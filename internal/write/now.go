@@ -9,6 +9,7 @@ import (
 
 // timeValue returns a time as the value of a column.
 func timeValue(c row.Column, format string, at time.Time) (row.Value, error) {
+	at = at.Truncate(c.TimeStep) // The database would round half of all times into the future.
 	t := c.Type
 	switch {
 	case t.Zone != nil: // A text without a zone would be read in that zone.

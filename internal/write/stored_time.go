@@ -108,7 +108,7 @@ func (r *run) withClockDefaults(ctx context.Context, columns []int, values []row
 	for i, c := range r.table.Columns {
 		if c.Type.Zone != nil && clockDefault.MatchString(c.Default) && !slices.Contains(columns, i) {
 			columns = append(columns, i)
-			values = append(values, row.TimeValue(r.in.at.Truncate(time.Millisecond)))
+			values = append(values, row.TimeValue(r.in.at.Truncate(max(c.TimeStep, time.Millisecond))))
 		}
 		if !strings.EqualFold(c.Default, "CURRENT_TIMESTAMP") || slices.Contains(columns, i) {
 			continue

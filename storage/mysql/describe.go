@@ -151,6 +151,10 @@ func (d *Database) describeColumns(ctx context.Context, t *table) error {
 			c.Default = d.defaultSQL(kind, initial, extra)
 		}
 		d.zones.describe(&c)
+		if kind == "datetime" || kind == "timestamp" {
+			digits, _ := strconv.Atoi(strings.Trim(declared, kind+"()")) // Without a number, it has none.
+			c.TimeStep = row.TimeStepOf(digits)
+		}
 		t.Columns = append(t.Columns, c)
 		stored := storedAs(kind, declared, charset)
 		stored.isVirtual = strings.Contains(extra, "VIRTUAL GENERATED")

@@ -1,5 +1,5 @@
 // Package mysql follows a MySQL or MariaDB database by its binary log, without triggers or locks.
-// A [Database] is a [feed.Database], and a store of mutations.
+// A [Database] serves as the Database of a node.
 //
 // # The feed
 //

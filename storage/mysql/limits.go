@@ -84,6 +84,23 @@ func (c *conn) noteLock(err error) {
 	c.metLock = c.metLock || number(err) == errLockTimeout
 }
 
+// keepWaiting is for work whose effects a rollback may not undo. It then waits for locks until its
+// deadline, and is not repeated.
+func (c *conn) keepWaiting(ctx context.Context) error {
+	c.isLasting = true
+	return c.applyLimits(unrepeatable(ctx))
+}
+
+func unrepeatable(ctx context.Context) context.Context { return lanes.With(ctx, lanes.Work{}) }
+
+// hasOtherEngines reports whether the database has tables without transactions, such as MyISAM's.
+// Any write may reach one through a trigger.
+func (d *Database) hasOtherEngines(ctx context.Context) (bool, error) {
+	found, err := texts(ctx, d.pool, `SELECT 1 FROM information_schema.tables
+		WHERE table_schema = database() AND table_type = 'BASE TABLE' AND engine <> 'InnoDB' LIMIT 1`)
+	return len(found) > 0, err
+}
+
 // borrow calls f with a connection, as often as the [lanes.Work] of the context needs and allows.
 // f may leave a transaction open only if it fails or panics.
 func (d *Database) borrow(ctx context.Context, use lanes.Use, f func(*conn) error) error {
@@ -120,6 +137,7 @@ func (d *Database) attempt(
 	began := time.Now()
 	err = d.lend(ctx, pool, func(c *conn) error {
 		c.metLock = false
+		c.isLasting = false
 		if use == lanes.Write {
 			if err := c.applyLimits(ctx); err != nil {
 				return err
@@ -127,7 +145,7 @@ func (d *Database) attempt(
 		}
 		err := f(c)
 		// MariaDB reports NOWAIT as a timeout too, and that must not be repeated.
-		wasBlocked = err != nil && c.metLock && time.Since(began) > lockLimit/2
+		wasBlocked = err != nil && c.metLock && !c.isLasting && time.Since(began) > lockLimit/2
 		return err
 	})
 	return wasBlocked, err

@@ -2,6 +2,7 @@ package mysql_test
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"testing"
 	"time"
@@ -148,4 +149,36 @@ func TestTheServerEndsATransactionThatOutlastsItsDeadline(t *testing.T) {
 			return nil
 		})
 	})
+}
+
+func TestALockRepeatsNothingThatARollbackKeeps(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ schema, statement string }{
+		"MyISAM": {"ALTER TABLE list ENGINE = MyISAM", "INSERT INTO list () VALUES ()"},
+		"a procedure": {
+			"CREATE PROCEDURE note() BEGIN INSERT INTO list () VALUES (); COMMIT; END", "CALL note()",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db, adapter := newSchema(t, lockedTables+"; "+c.schema)
+			release := hold(t, db, "BEGIN; UPDATE one SET n = 100")
+			ctx, store := lanes.Repeatable(t.Context()), storeOf(t, adapter)
+			done := make(chan error, 1)
+			go func() {
+				done <- store.Write(ctx, func(tx mutation.Tx) error {
+					return errors.Join(execute(ctx, tx, c.statement), execute(ctx, tx, "UPDATE one SET n = 1"))
+				})
+			}()
+			const waited = "SELECT id FROM information_schema.processlist WHERE db = database() AND time >= 2 AND info LIKE 'UPDATE one%'"
+			testenv.Eventually(t, "the write has outlasted a brief attempt", func() bool {
+				return len(db.Column(waited)) > 0 || len(db.Column("SELECT id FROM list")) > 1
+			})
+			release()
+			must(t, <-done)
+			if got := db.Column("SELECT id FROM list"); len(got) != 1 {
+				t.Errorf("one write has left the rows %v", got)
+			}
+		})
+	}
 }

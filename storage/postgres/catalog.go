@@ -364,6 +364,9 @@ func (x *description) layout() *layout {
 		t.Columns = append(t.Columns, row.Column{
 			Name: c.Name, Type: typ, NotNull: notNull, Default: value, Computed: c.Generated || c.Identity == "a", Unreadable: c.Denied,
 		})
+		if typ.Kind == row.Timestamp || typ.Kind == row.TimestampTZ {
+			t.Columns[i].TimeStep = row.TimeStepOf(int(mod))
+		}
 		if typ.Kind == row.Timestamp || typ.Elem != nil && typ.Elem.Kind == row.Timestamp {
 			t.Columns[i].UnknownZone = x.types[c.Type].unknownZone
 		}

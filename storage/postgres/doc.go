@@ -1,5 +1,5 @@
 // Package postgres connects live queries with PostgreSQL. It reads tables, and receives committed
-// changes by logical replication (pgoutput). It implements [feed.Database].
+// changes by logical replication (pgoutput). Its [Database] serves as that of a node.
 //
 // # Transactions
 //

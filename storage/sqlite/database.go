@@ -55,7 +55,7 @@ type DatabaseOptions struct {
 	Inspect bool
 }
 
-// Database is an SQLite file whose tables can be followed. It implements [feed.Database]. Its
+// Database is an SQLite file whose tables can be followed. It serves as the Database of a node. Its
 // methods may be used concurrently. docs/operations/sqlite.md describes what it adds to the file.
 //
 // # Capture

@@ -156,6 +156,9 @@ type Column struct {
 	// UnknownZone is set for a timestamp without a time zone, if no option says whether it holds
 	// UTC. It is the zone of the database, which is not UTC.
 	UnknownZone string
+	// TimeStep is the smallest step of a time column that is coarser than milliseconds, such as a
+	// second for timestamp(0). It is zero for any other column.
+	TimeStep time.Duration
 }
 
 // Name names a table. SQLite's schema is main. On MySQL, public stands for the URL's database.
@@ -174,6 +177,11 @@ func ParseName(e Engine, text string) Name {
 }
 
 func (n Name) String() string { return n.Schema + "." + n.Table }
+
+// TimeStepOf returns the [Column.TimeStep] of a type with so many digits after the second.
+func TimeStepOf(digits int) time.Duration {
+	return map[int]time.Duration{0: time.Second, 1: time.Second / 10, 2: time.Second / 100}[digits]
+}
 
 // Table describes a table: its columns in the order of the cells of a row, and its primary key.
 type Table struct {

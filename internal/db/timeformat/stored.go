@@ -59,11 +59,16 @@ type Sample struct {
 	Format string
 	// Digits is the usual length of a text's fraction of a second.
 	Digits int
+	// PadsSeconds means that a whole second has those digits too, as SQLAlchemy writes it.
+	PadsSeconds bool
 	// IsFull means that the table has so many rows that a few more cannot change the outcome.
 	IsFull bool
 }
 
-var fraction = regexp.MustCompile(`:\d\d\.(\d+)`)
+var (
+	fraction     = regexp.MustCompile(`:\d\d\.(\d+)`)
+	paddedSecond = regexp.MustCompile(`:\d\d\.0+$`)
+)
 
 // FractionDigits returns the length of a stored text's fraction of a second.
 func FractionDigits(v row.Value) int {
@@ -83,6 +88,9 @@ func (s Sample) JSON(at time.Time) (json.RawMessage, error) {
 	digits := s.Digits
 	if !at.Equal(at.Truncate(s.unit())) {
 		digits = max(digits, microsecondDigits)
+	}
+	if s.Format == SQL && at.Nanosecond() == 0 && !s.PadsSeconds {
+		digits = 0
 	}
 	var decimals string
 	if digits > 0 {
@@ -145,9 +153,12 @@ func commonest(rows []row.Row, column int) (found Sample) {
 		if format := OfValue(r[column]); format != "" {
 			formats[format]++
 			lengths[min(FractionDigits(r[column]), 9)]++
+			found.PadsSeconds = found.PadsSeconds || paddedSecond.MatchString(r[column].Text())
 		}
 	}
-	return Sample{Format: mostFrequent(formats), Digits: mostFrequent(lengths)}
+	found.Format = mostFrequent(formats)
+	found.Digits = mostFrequent(lengths)
+	return found
 }
 
 func mostFrequent[K cmp.Ordered](counts map[K]int) (found K) {
