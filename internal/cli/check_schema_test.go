@@ -56,7 +56,7 @@ func TestJSONSchemaDescriptionsFollowTheReference(t *testing.T) {
 	for _, row := range documentedKeys() {
 		text += row.key + "\t" + link.ReplaceAllString(row.meaning, "$1") + "\n"
 	}
-	testenv.Written(t, "internal/config/descriptions.tsv", []byte(text), *update)
+	testenv.Written(t, "../server/config/descriptions.tsv", []byte(text), *update)
 	if !*update {
 		wantInText(t, mustRun(t, "check", "--schema"), `"description": "SQL condition for readable rows. Required`)
 	}

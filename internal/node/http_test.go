@@ -13,7 +13,7 @@ import (
 // The OpenAPI file and the routes say the same.
 func TestHTTP_OpenAPIHoldsTheRoutes(t *testing.T) {
 	t.Parallel()
-	raw, err := os.ReadFile("docs/openapi.yaml")
+	raw, err := os.ReadFile("../../docs/openapi.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

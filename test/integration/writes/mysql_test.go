@@ -132,7 +132,7 @@ func TestOnMySQLErrorsHaveTheirCodesAndColumns(t *testing.T) {
 		{add, object{"sku": "too long"}, "VALUE [sku]"},
 		{add, object{"sku": "b", "stock": 256}, "VALUE [stock]"},
 		{add, object{"sku": "b", "latin": "🌊"}, "VALUE []"},
-		{w.declare(tidewire.Write{Entity: "good", Decrement: object{"stock": 2}}), object{"id": 1}, "VALUE []"},
+		{w.declare(tidewire.Write{Entity: "good", Decrement: object{"stock": 2}}), object{"id": 1}, "VALUE [stock]"},
 		{w.declare(tidewire.Write{Entity: "good", Delete: true}), object{"id": 1}, "RAISED []"},
 		{w.declare(tidewire.Write{Entity: "ticket", Delete: true}), object{"id": 1}, "FOREIGN_KEY []"},
 	} {
