@@ -374,6 +374,23 @@ func TestTheLogIsPrunedBySize(t *testing.T) {
 	mustFollow(t, rep)
 }
 
+// The feed finds all entries at once, as it does after a downtime or when it lags.
+// Shows S28.
+func TestABacklogIsPrunedBySize(t *testing.T) {
+	t.Parallel()
+	db := openDatabase(t, newPath(t), sqlite.DatabaseOptions{KeepBytes: 256 << 10})
+	write(t, db, `CREATE TABLE t (id INTEGER PRIMARY KEY, b)`)
+	tableOf(t, db, "t")
+	write(t, db, `INSERT INTO t SELECT value, zeroblob(20000) FROM generate_series(1, 100)`)
+	start(t, db)
+	if err := db.Probe(t.Context()); err != nil { // It is answered after the first pruning.
+		t.Fatal(err)
+	}
+	if n := count(t, db, `SELECT count(*) FROM _tidewire_changes`); n != 14 {
+		t.Errorf("%d entries are kept, want the 14 that first exceed 256 KiB", n)
+	}
+}
+
 // Shows S28.
 func TestTheLogIsPrunedByAge(t *testing.T) {
 	t.Parallel()

@@ -16,11 +16,15 @@ func (o *DatabaseOptions) markEvery() time.Duration {
 	return min(max(o.KeepAge/64, time.Second), time.Minute)
 }
 
+// markBytes is about the size of the entries between two marks. The log is cut only at a mark, so
+// its size is kept with this precision.
+func (o *DatabaseOptions) markBytes() int64 { return o.KeepBytes / 16 }
+
 // logMark is a row of _tidewire_marks.
 type logMark struct{ id, at, bytes int64 }
 
 func (f *follower) due() bool {
-	return time.Since(f.marked) >= f.d.opts.markEvery() || f.unmarked > f.d.opts.KeepBytes/16 ||
+	return time.Since(f.marked) >= f.d.opts.markEvery() || f.unmarked > f.d.opts.markBytes() ||
 		f.postponed && time.Since(f.committed) >= quietPeriod
 }
 
@@ -106,20 +110,20 @@ func (f *follower) measure(ctx context.Context) (marks []logMark, err error) {
 		last = f.unsaved[n-1].id
 	}
 	if last < f.at {
-		bytes, err := f.bytesAfter(last)
+		added, err := f.marksAfter(last)
 		if err != nil {
 			return nil, err
 		}
-		f.unsaved = append(f.unsaved, logMark{f.at, time.Now().Unix(), bytes})
+		f.unsaved = append(f.unsaved, added...)
 	}
 	return append(marks, f.unsaved...), nil
 }
 
-// bytesAfter returns the size of the delivered entries that follow one.
-func (f *follower) bytesAfter(after int64) (int64, error) {
+// marksAfter returns marks for the delivered entries that follow one. A backlog gets several.
+func (f *follower) marksAfter(after int64) (marks []logMark, _ error) {
 	cells, err := f.r.numbers(`SELECT count(*) FROM pragma_table_info('_tidewire_changes', 'main') WHERE name GLOB 'v[0-9]*'`)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	sum := "(16"
 	for i := range cells[0] {
@@ -129,15 +133,27 @@ func (f *follower) bytesAfter(after int64) (int64, error) {
 		sum += fmt.Sprintf(" + coalesce(octet_length(v%d), 0)", i)
 	}
 	sum += ")"
-	s, err := f.r.statement("SELECT coalesce(sum(" + sum + "), 0) FROM main._tidewire_changes WHERE id > ? AND id <= ?")
+	s, err := f.r.statement("SELECT id, " + sum +
+		" FROM main._tidewire_changes WHERE id > ? AND id <= ? ORDER BY id")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	rows, err := s.ints(1, after, f.at).rows()
-	if err != nil {
-		return 0, err
+	s.ints(1, after, f.at)
+	defer s.done()
+	now := time.Now().Unix()
+	var bytes int64
+	for {
+		more, err := s.row()
+		if err != nil || !more {
+			return marks, err
+		}
+		id := s.ColumnInt64(0)
+		bytes += s.ColumnInt64(1)
+		if bytes > f.d.opts.markBytes() || id == f.at {
+			marks = append(marks, logMark{id, now, bytes})
+			bytes = 0
+		}
 	}
-	return rows[0][0].Int(), nil
 }
 
 // checkpointIdle is checkpoint for a caller that does not have the turn.
