@@ -246,6 +246,9 @@ type Limits struct {
 	// MutationBytes bounds the rows that the lists of one mutation return. Beyond it the mutation
 	// is rejected. Zero means 32 MiB.
 	MutationBytes int
+	// SignalsPerSecond bounds the refetches that this node causes through live endpoints, with an
+	// equal burst. Further signals wait. Zero means 100.
+	SignalsPerSecond int
 }
 
 // Cluster makes a node one of several. Whatever the nodes have in common is in two stores, which

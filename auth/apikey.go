@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
+	"iter"
 	"time"
 )
 
@@ -24,6 +25,18 @@ func NewAPIKeys(keys map[string]Identity) *APIKeys {
 		}
 	}
 	return a
+}
+
+// Digests yields the SHA-256 digest of each key with its identity. A node derives secrets from the
+// digests of its backend keys, so that it can read the tickets of other nodes.
+func (a *APIKeys) Digests() iter.Seq2[[sha256.Size]byte, Identity] {
+	return func(yield func([sha256.Size]byte, Identity) bool) {
+		for i, digest := range a.digests {
+			if !yield(digest, a.ids[i]) {
+				return
+			}
+		}
+	}
 }
 
 // Verify implements [Verifier]. It always compares the digest of the token with those of all keys.

@@ -275,6 +275,7 @@ limits:
   row_guards: 50000
   document_bytes: 512MiB
   mutation_bytes: 32MiB
+  signals_per_second: 100
 
 timing:
   presence_grace: 10s

@@ -73,6 +73,10 @@ type Command struct {
 	// Spare says that the client keeps a live query without showing it. The server ends such a
 	// subscription before it refuses another.
 	Spare bool `json:"spare"`
+	// Ticket subscribes to the next change of what an endpoint has read: see [TypeChanged]. After is
+	// the last [Reply.ChangedAt] that the client had received when it called the endpoint.
+	Ticket string `json:"ticket"`
+	After  string `json:"after"`
 }
 
 // Since says which messages a subscriber of a channel with history wants first: the newest ones if
@@ -140,6 +144,7 @@ func (c Command) Named() Command {
 func (c *Command) Size() int {
 	n := len(c.Type) + len(c.Client) + len(c.Build) + len(c.SID) + len(c.Channel) + len(c.ID) +
 		len(c.Data) + len(c.Key) + len(c.Token) + len(c.Query) + len(c.Input) + len(c.Tab) + len(c.Have)
+	n += len(c.Ticket) + len(c.After)
 	if c.Presence != nil {
 		n += len(c.Presence.Data)
 	}
@@ -156,6 +161,9 @@ func (c *Command) check(limits Limits) error {
 	case TypeHello:
 		return c.checkHello()
 	case TypeSubscribe:
+		if c.Ticket != "" {
+			return first(c.needSID(), c.checkTicket())
+		}
 		if c.Query != "" {
 			return first(c.needSID(), c.checkQuery(), c.checkSince())
 		}
@@ -224,6 +232,13 @@ func (c *Command) checkQuery() error {
 		return nil
 	}
 	return c.needData("input", c.Input, 0)
+}
+
+func (c *Command) checkTicket() error {
+	if c.Channel != "" || c.Query != "" {
+		return Errorf(CodeDataInvalid, "a ticket has no channel or query")
+	}
+	return nil
 }
 
 // namesStream also accepts malformed names, so that their refusal can repeat the channel.

@@ -25,6 +25,7 @@ const (
 	TypeSkipped         = "skipped"
 	TypeRefused         = "refused"
 	TypeGranted         = "granted" // see [Command.Standby]
+	TypeChanged         = "changed" // ends the subscription of a [Command.Ticket]
 	TypeReconnect       = "reconnect"
 	TypeUpdateAvailable = "update-available"
 )
@@ -75,6 +76,8 @@ type Welcome struct {
 	Streams bool `json:"streams,omitempty"`
 	// Lookup says that the server answers [TypeLookup].
 	Lookup bool `json:"lookup,omitempty"`
+	// Tickets says that the server honours [Command.Ticket].
+	Tickets bool `json:"tickets,omitempty"`
 	// Cookies says that the server identifies clients without a token by their cookies.
 	Cookies bool `json:"cookies,omitempty"`
 	// Claims is a fingerprint of all claims, if Cookies is set. Tabs share a connection only while
@@ -140,6 +143,8 @@ type Reply struct {
 	// Harmless tells a client that resumes a live query with [Command.Together] between which
 	// versions no access was revoked.
 	Harmless *Versions `json:"harmless,omitempty"`
+	// ChangedAt identifies the moment of a [TypeChanged]. Only its node can read it.
+	ChangedAt string `json:"at,omitempty"`
 }
 
 // Versions is a range of the versions of a live query. Without an epoch, it covers them all.

@@ -28,6 +28,9 @@ func (e *Engine) route(tx *feed.Tx) (g *group, origins []*Entry) {
 	defer e.dependents.mu.Unlock()
 	e.stats.transactions.Add(1)
 	v := e.dependents.viewsLocked(tx)
+	if follower := e.follower.Load(); follower != nil {
+		(*follower).Commit(v.whole)
+	}
 	touched := e.dependents.commitLocked(v, e.touched[:0])
 	if v.sieve != nil {
 		touched = v.sieve.beginMatching(e, touched)

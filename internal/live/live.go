@@ -163,6 +163,7 @@ type Options struct {
 type Engine struct {
 	rowChecks *rowChecks
 	taps      atomic.Pointer[[]feed.Sink] // see [rowChecks.Tap]
+	follower  atomic.Pointer[feed.Sink]   // see [Engine.Follow]
 
 	opts Options
 	log  *slog.Logger
@@ -372,6 +373,9 @@ func (sink) AcceptsInvalidate() {}
 // Reset implements [feed.Sink].
 func (s sink) Reset(at feed.Position, reason string) {
 	s.e.reset(at, reason)
+	if follower := s.e.follower.Load(); follower != nil {
+		(*follower).Reset(at, reason)
+	}
 	for _, tap := range s.tapped() {
 		tap.Reset(at, reason)
 	}

@@ -34,7 +34,7 @@ func (n *Node) initRoutes() {
 	}
 	read := rest.ForBackends(http.MethodGet, "/v1/queries/{name}", n.serveQuery(queries.HTTP.Serve), "input", "actor")
 	ofApplication := slices.Concat(
-		[]rest.Route{read}, n.protocols.Routes(n.acceptor), n.acceptor.DocumentRoutes(),
+		[]rest.Route{read, n.ticketRoute()}, n.protocols.Routes(n.acceptor), n.acceptor.DocumentRoutes(),
 		ofChannels.Routes(), n.objectRoutes(), n.durable.Routes(), n.writes.Routes(), n.documents.Routes(n.problems),
 	)
 	// Operators and revocations reach a node in any state.

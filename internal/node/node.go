@@ -24,6 +24,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/cluster"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
+	"github.com/tidewire/tidewire/internal/node/endpoints"
 	"github.com/tidewire/tidewire/internal/node/mutations"
 	"github.com/tidewire/tidewire/internal/node/objects"
 	"github.com/tidewire/tidewire/internal/node/protocol/accept"
@@ -99,6 +100,7 @@ type Node struct {
 	documents *documents.Service
 	requests  *requests.Requests // those of objects and durable streams
 	rowGuards *rowguard.Guards   // nil without a database
+	endpoints *endpoints.Service // likewise
 
 	protocols accept.Protocols
 	fallback  *fallback.Server
@@ -163,6 +165,7 @@ func New(opts Options) (*Node, error) {
 	n.initDocuments()
 	n.initRowGuards()
 	n.initClients()
+	n.reportEndpoints()
 	n.initRoutes()
 	if err := n.RegisterMetrics(rowSecurityReport{n}); err != nil {
 		return nil, err
@@ -232,7 +235,12 @@ func (n *Node) initSources(table dialect.Table) []source.Source {
 			ResultBytes: l.ResultBytes, TotalResultBytes: l.TotalResultBytes, RelatedBytes: l.RelatedBytes,
 			ReachTimeout: o.CommandTimeout, OptionalClaims: o.OptionalClaims,
 		})
-		sources = append(sources, n.queries)
+		n.endpoints = endpoints.New(endpoints.Config{
+			Database: database, Engine: n.queries.Engine(), Backend: o.Backend, Problems: n.problems,
+			Logger: n.failures, SignalsPerSecond: l.SignalsPerSecond,
+		})
+		// Channels take whatever command no earlier source has claimed, unless it names a query.
+		sources = []source.Source{n.endpoints, n.durable, n.channels, n.queries}
 	}
 	return sources
 }
@@ -256,6 +264,7 @@ func (n *Node) initSessions(table dialect.Table, sources []source.Source) {
 		Writes:      n.writes,
 		Standby:     o.Database != nil,
 		Streams:     true,
+		Tickets:     n.endpoints != nil,
 	})
 }
 
@@ -277,7 +286,8 @@ func (n *Node) initObjects() error {
 	host := n.opts.Objects
 	if host == nil {
 		var err error
-		if host, err = object.NewHost(object.Options{Log: n.opts.Streams}); err != nil {
+		host, err = object.NewHost(object.Options{Log: n.opts.Streams})
+		if err != nil {
 			return err
 		}
 	}
@@ -365,6 +375,7 @@ func (n *Node) Run(ctx context.Context) error {
 		run(n.queries.Run)
 		run(n.rowGuards.Run)
 		run(n.documents.Run)
+		work.Go(func() { n.endpoints.Run(workCtx) })
 	}
 
 	var err error

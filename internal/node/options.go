@@ -101,6 +101,7 @@ type Limits struct {
 	RowGuards                int
 	DocumentBytes            int
 	MutationBytes            int
+	SignalsPerSecond         int
 }
 
 func (o Options) withDefaults() Options {
@@ -130,6 +131,7 @@ func (o Options) withDefaults() Options {
 		{&o.Limits.ResultBytes, 32 << 20},
 		{&o.Limits.TotalResultBytes, 256 << 20},
 		{&o.Limits.MutationBytes, 32 << 20},
+		{&o.Limits.SignalsPerSecond, 100},
 	} {
 		if *d.p <= 0 {
 			*d.p = d.v

@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
+	"iter"
 
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/node/access"
@@ -19,6 +21,11 @@ func OpensConsole(key config.Key) bool {
 
 // withLinks verifies backend keys, and the console links and sessions signed with them.
 type withLinks struct{ keys *keyring }
+
+// Digests implements [endpoints.KeyLister].
+func (v withLinks) Digests() iter.Seq2[[sha256.Size]byte, auth.Identity] {
+	return v.keys.now.Load().keys.Digests()
+}
 
 func (v withLinks) Verify(ctx context.Context, token string) (auth.Identity, error) {
 	id, err := v.keys.Verify(ctx, token)

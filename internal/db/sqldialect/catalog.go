@@ -15,6 +15,9 @@ import (
 // Catalog reads the schema of a database. Each read is at most one statement, and only Predicate,
 // Defaults and the query of Fingerprint may lock the table.
 type Catalog interface {
+	// Locate returns the tables and views that a name in the application's own SQL may stand for.
+	// The schema of that name may be empty.
+	Locate(context.Context, Selector, row.Name) ([]Location, error)
 	// Indexes returns those of a table. A rowid has none.
 	Indexes(context.Context, Selector, row.Name) ([]sqlinfo.Index, error)
 	// UniqueIndexes returns those of all tables.

@@ -179,6 +179,9 @@ func (qs *Queries) CatchUp(ctx context.Context) error { return qs.engine.CatchUp
 // Lag is [live.Engine.Lag].
 func (qs *Queries) Lag() time.Duration { return qs.engine.Lag() }
 
+// Engine returns the engine, whose change feed live endpoints share.
+func (qs *Queries) Engine() *live.Engine { return qs.engine }
+
 // Stats returns the engine's figures.
 func (qs *Queries) Stats() live.Stats { return qs.engine.Stats() }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/base/rejection"
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/protocol/dialect"
 	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -165,6 +166,8 @@ func (s *Session) reserve(c wire.Command) (p *place, repeated bool, err error) {
 			setting = "limits.live_queries_per_connection"
 		} else if strings.HasPrefix(c.Channel, wire.StreamPrefix) {
 			setting = "limits.object_waits_per_client"
+		} else if c.Ticket != "" {
+			setting = "tickets"
 		}
 		err = wire.Errorf(wire.CodeSubscriptionLimit, "the connection has %d subscriptions of this kind (%s)", same, setting)
 		if c.Query != "" {
@@ -239,6 +242,13 @@ func (s *Session) End(sub source.Subscription, why error) {
 		Type: wire.TypeUnsubscribed, SID: p.sid, Channel: p.name(), Standby: standby,
 		Code: e.Code, Reason: e.Reason, Cause: e.Message, RetryAfterMs: e.Retry.Milliseconds(),
 	})
+}
+
+// Finish implements [source.Client].
+func (s *Session) Finish(sub source.Subscription, last dialect.Said) {
+	if s.drop(s.placeOf(sub)) {
+		s.say(last)
+	}
 }
 
 // isStandby reports whether a subscription keeps its place although it was rejected.

@@ -90,6 +90,8 @@ type Config struct {
 	Standby bool
 	// Streams is announced as [wire.Welcome.Streams].
 	Streams bool
+	// Tickets is announced as [wire.Welcome.Tickets].
+	Tickets bool
 }
 
 // Server holds the sessions of a node. Its methods may be called from any goroutine.

@@ -332,6 +332,7 @@ func (s *Session) welcome(first bool) {
 		Spare:       true,
 		Standby:     sv.Standby,
 		Streams:     sv.Streams,
+		Tickets:     sv.Tickets,
 		Lookup:      sv.canLookUp(),
 	}
 	if first && sv.Writes != nil {

@@ -368,6 +368,7 @@ type limitsConfig struct {
 	RowGuards                int `koanf:"row_guards" yaml:"row_guards"`
 	DocumentBytes            int `koanf:"document_bytes" yaml:"document_bytes"`
 	MutationBytes            int `koanf:"mutation_bytes" yaml:"mutation_bytes"`
+	SignalsPerSecond         int `koanf:"signals_per_second" yaml:"signals_per_second"`
 }
 
 // ShareFiles lowers both limits of connections to what is possible together. A quarter is for plain
@@ -413,7 +414,8 @@ func Defaults() Config {
 			Connections: 250_000, AcceptsPerSecond: 1000, AcceptBurst: 2000, FrameBytes: 256 << 10, FramesPerSecond: 64, FrameBurst: 256,
 			ChannelsPerConnection: 64, Channels: 1_000_000, LiveQueriesPerConnection: 128, LiveQueries: 10_000, QueueMessages: 1024, QueueBytes: 1 << 20, DroppedFrames: 32,
 			ResultBytes: 32 << 20, TotalResultBytes: 256 << 20, RowGuards: 50_000, DocumentBytes: 512 << 20, MutationBytes: 32 << 20,
-			PresenceBytes: 1024, StateBytes: 1024, PublishBatch: 1000, ObjectWaits: 10_000, ObjectWaitsPerClient: 256,
+			SignalsPerSecond: 100,
+			PresenceBytes:    1024, StateBytes: 1024, PublishBatch: 1000, ObjectWaits: 10_000, ObjectWaitsPerClient: 256,
 		},
 		Timing: timingConfig{
 			PresenceGrace: 10 * time.Second, PresenceTTL: time.Minute, HeartbeatInterval: 15 * time.Second, PingInterval: 25 * time.Second,

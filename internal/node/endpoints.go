@@ -1,0 +1,68 @@
+package node
+
+import (
+	"net/http"
+
+	"github.com/tidewire/tidewire/internal/node/endpoints"
+	"github.com/tidewire/tidewire/internal/node/rest"
+	"github.com/tidewire/tidewire/wire"
+)
+
+// ticketRoute is POST /v1/tickets.
+func (n *Node) ticketRoute() rest.Route {
+	serve := func(w http.ResponseWriter, _ *http.Request) {
+		const cause = "live endpoints need a database, and this server has none"
+		n.problems.Write(w, wire.Errorf(wire.CodeNotFound, cause))
+	}
+	if n.endpoints != nil {
+		serve = n.endpoints.Register
+	}
+	return rest.ForBackends(http.MethodPost, "/v1/tickets", serve)
+}
+
+// reportEndpoints adds the metrics and the findings of live endpoints.
+func (n *Node) reportEndpoints() {
+	if n.endpoints != nil {
+		register(n.registry, n.endpoints.Stats, endpointMetrics)
+		n.admin.AddSource(n.endpoints)
+	}
+}
+
+var endpointMetrics = []metric[endpoints.Stats]{
+	{
+		"tidewire_endpoint_tickets_total", "Tickets issued for live endpoints.",
+		func(s endpoints.Stats) float64 { return float64(s.Tickets) },
+	},
+	{
+		"tidewire_endpoint_subscriptions", "Tickets that wait for a signal.",
+		func(s endpoints.Stats) float64 { return float64(s.Subscriptions) },
+	},
+	{
+		"tidewire_endpoint_signals_total", "Signals that told a page to refetch.",
+		func(s endpoints.Stats) float64 { return float64(s.Signals) },
+	},
+	{
+		"tidewire_endpoint_wide_signals_total", "Signals for a whole table, a timer or a gap in the feed.",
+		func(s endpoints.Stats) float64 { return float64(s.WideSignals) },
+	},
+	{
+		"tidewire_endpoint_delayed_signals", "Signals that wait for limits.signals_per_second.",
+		func(s endpoints.Stats) float64 { return float64(s.Delayed) },
+	},
+	{
+		"tidewire_endpoint_lookups_total", "Statements that followed changed rows along joins.",
+		func(s endpoints.Stats) float64 { return float64(s.Lookups) },
+	},
+	{
+		"tidewire_endpoint_lookup_failures_total", "Lookups that failed or were too large.",
+		func(s endpoints.Stats) float64 { return float64(s.LookupFailures) },
+	},
+	{
+		"tidewire_endpoint_whole_tables", "Tables that recent tickets follow whole.",
+		func(s endpoints.Stats) float64 { return float64(s.WholeTables) },
+	},
+	{
+		"tidewire_endpoint_timed_sources", "Tables, views and functions that they follow by a timer.",
+		func(s endpoints.Stats) float64 { return float64(s.TimedSources) },
+	},
+}

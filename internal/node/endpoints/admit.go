@@ -1,0 +1,103 @@
+package endpoints
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
+)
+
+// This file closes the gap between an endpoint's read and the subscription of its ticket.
+
+// admit files new subscriptions, and makes those due that have missed a change.
+func (m *matcher) admit(ctx context.Context, arrived []*subscription) {
+	now := m.now()
+	// behind has the paths whose hits begin too late, with the stamp from which they are needed.
+	behind := map[*path]instant{}
+	for _, sub := range arrived {
+		if sub.expires <= now || sub.since <= m.ring.floor {
+			m.move(sub, dueWide)
+			continue
+		}
+		m.file(sub, now)
+		for i := range sub.postings {
+			p := sub.postings[i].path
+			if sub.since < p.tracedFrom {
+				p.tracedFrom = sub.since
+				behind[p] = sub.since
+			}
+		}
+	}
+	m.retrace(ctx, behind)
+	for _, sub := range arrived {
+		m.move(sub, m.missedBy(sub))
+	}
+}
+
+// file enters a subscription into the index.
+func (m *matcher) file(sub *subscription, now instant) {
+	count := 0
+	for _, w := range sub.watches {
+		count += len(w.hashes)
+	}
+	sub.postings = make([]posting, 0, count) // The lists point into it, so it must not grow.
+	for _, w := range sub.watches {
+		p := m.index.pathOf(w.id, now)
+		m.follow(sub, p, now)
+		for _, hash := range w.hashes {
+			sub.postings = append(sub.postings, posting{sub: sub, path: p, hash: hash})
+			sub.postings[len(sub.postings)-1].link()
+		}
+	}
+	sub.watches = nil
+	m.move(sub, waiting)
+}
+
+// follow makes sure that the changes of a path's first table arrive, with the old cells that the
+// subscription needs. If another node has issued the ticket, this one may not follow the table yet.
+// The table is invalidated when it joins the feed, and the timer covers the case that it cannot.
+func (m *matcher) follow(sub *subscription, p *path, now instant) {
+	m.tables.want(p.table())
+	table := m.tables.current().table(p.table())
+	switch {
+	case table == nil:
+		sub.expires = min(sub.expires, now.add(timedLife))
+	case sub.ownWrites[p.table()].columns != nil: // Telling its own updates from others takes all.
+		m.old.add(table.Table, func(string) bool { return true })
+	default:
+		m.old.add(table.Table, func(name string) bool { return slices.Contains(p.steps[0].Out, name) })
+	}
+}
+
+// retrace replaces the hits of some paths with those of all changes from a stamp on.
+func (m *matcher) retrace(ctx context.Context, behind map[*path]instant) {
+	if len(behind) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	t := m.tracer(sqldialect.Latest{DB: m.Database})
+	for p, since := range behind {
+		t.start(p, m.ring.since(since, p.table()))
+	}
+	for p, trail := range t.run(ctx) {
+		clear(p.hits)
+		p.untraced = nil
+		m.record(p, trail)
+	}
+}
+
+// missedBy returns the state in which the changes of the ring would have left a subscription.
+func (m *matcher) missedBy(sub *subscription) state {
+	missed := waiting
+	for i := range sub.postings {
+		p, hash := sub.postings[i].path, sub.postings[i].hash
+		if sub.minds(p.table(), from(p.hits[hash], sub.since)) {
+			return dueByKey
+		}
+		if sub.minds(p.table(), from(p.untraced, sub.since)) {
+			missed = dueWide
+		}
+	}
+	return missed
+}

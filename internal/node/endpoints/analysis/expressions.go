@@ -1,0 +1,122 @@
+package analysis
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
+
+// callKind says what a word before a parenthesis does.
+type callKind uint8
+
+const (
+	unknownCall callKind = iota // It may read any table.
+	pureCall                    // It depends only on its arguments, or is no function at all.
+	aggregateCall
+	clockCall
+)
+
+var calls = kindsOf(map[callKind]string{
+	pureCall: `all and any array as between by case cast convert cube distinct else escape exists
+		filter from group grouping ilike in interval is like limit not offset on or over rollup row
+		sets some then using values when where zone
+		binary char character datetime decimal numeric time timestamp timestamptz varchar varying
+		abs ceil ceiling floor greatest least mod power round sign sqrt trunc
+		coalesce if ifnull iif isnull nullif field find_in_set
+		btrim char_length concat concat_ws hex instr lcase left length lower lpad ltrim md5 replace
+		right rpad rtrim split_part strpos substr substring trim ucase unaccent upper
+		date date_add date_format date_part date_sub date_trunc datediff day extract hour julianday
+		month strftime timestampdiff to_char to_timestamp year
+		dense_rank first_value lag last_value lead ntile rank row_number
+		array_length array_position array_remove array_to_string cardinality generate_series unnest
+		json json_array json_build_array json_build_object json_contains json_contains_path
+		json_each json_extract json_length json_object json_quote json_type json_unquote jsonb
+		jsonb_array_elements jsonb_array_elements_text jsonb_array_length jsonb_build_array
+		jsonb_build_object jsonb_extract_path jsonb_extract_path_text jsonb_typeof row_to_json
+		to_json to_jsonb
+		against match plainto_tsquery setweight similarity to_tsquery to_tsvector ts_rank
+		websearch_to_tsquery`,
+	aggregateCall: `array_agg avg bool_and bool_or count group_concat json_agg json_arrayagg
+		json_group_array json_group_object json_object_agg json_objectagg jsonb_agg jsonb_group_array
+		jsonb_object_agg max min string_agg sum total`,
+	clockCall: `age clock_timestamp curdate current_date current_time current_timestamp curtime
+		localtime localtimestamp now statement_timestamp sysdate transaction_timestamp unix_timestamp
+		unixepoch utc_date utc_time utc_timestamp`,
+})
+
+func kindsOf(lists map[callKind]string) map[string]callKind {
+	kinds := map[string]callKind{}
+	for kind, list := range lists {
+		for _, name := range strings.Fields(list) {
+			kinds[name] = kind
+		}
+	}
+	return kinds
+}
+
+// These words and texts stand for the time without any parentheses.
+var (
+	clockWords = []string{
+		"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp",
+		"utc_date", "utc_time", "utc_timestamp",
+	}
+	clockTexts = []string{"now", "today", "tomorrow", "yesterday"}
+)
+
+// scan goes through expressions of a block that give no facts. It analyzes their subqueries, and
+// notes whatever else they depend on.
+func (a *analyzer) scan(ts terms, b *block, within *context) {
+	for i, t := range ts {
+		switch {
+		case t.isGroup():
+			a.group(ts, i, b, within)
+		case t.Kind == sqltext.String && slices.Contains(clockTexts, strings.ToLower(t.Text)):
+			a.ReadsClock = true
+		case t.Kind != sqltext.Word:
+		case ts.has(i, clockWords...):
+			a.ReadsClock = true
+		case ts.has(i, "over"):
+			b.picksRows = true
+		case ts.has(i, "select", "table", "join", "into", "set", "delete"), isInTable(ts, i):
+			a.giveUp()
+		}
+	}
+}
+
+// isInTable recognizes SQLite's x IN name, which reads a table.
+func isInTable(ts terms, i int) bool {
+	isMode := ts.has(i+1, "boolean", "natural", "share") // These follow IN in clauses of MySQL.
+	return ts.has(i, "in") && i+1 < len(ts) && ts[i+1].isName() && !isMode
+}
+
+// group scans the brackets at i, which may hold the arguments of a function.
+func (a *analyzer) group(ts terms, i int, b *block, within *context) {
+	switch callBefore(ts, i) {
+	case unknownCall:
+		a.addGap(Gap{Function: ts[i-1].Text})
+	case clockCall:
+		a.ReadsClock = true
+	case aggregateCall:
+		b.aggregates = true
+		within = b.context // The arguments are evaluated only for rows that meet the conditions.
+	case pureCall:
+	}
+	if inner := ts[i].inner; inner.isQuery() {
+		a.query(inner, b.scope, within)
+	} else {
+		a.scan(inner, b, within)
+	}
+}
+
+func callBefore(ts terms, i int) callKind {
+	switch {
+	case i == 0 || !ts[i].Is("(") || !ts[i-1].isName():
+		return pureCall
+	case ts.has(i-2, "."): // A function with a schema is the application's own.
+		return unknownCall
+	case len(ts[i].inner) == 0 && ts.has(i-1, "date", "time", "datetime", "julianday"):
+		return clockCall
+	}
+	return calls[strings.ToLower(ts[i-1].Text)]
+}

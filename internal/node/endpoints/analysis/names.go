@@ -1,0 +1,158 @@
+package analysis
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/row"
+)
+
+// column is a column of one use of a table.
+type column struct {
+	use   *use
+	index int
+}
+
+func (c column) described() *row.Column { return &c.use.table.Columns[c.index] }
+
+func (c column) profile() Profile { return c.use.table.Profiles[c.index] }
+
+// item is a name in FROM.
+type item struct {
+	name string
+	// column finds the column of a table behind one of the item's. It is nil if none is known.
+	column func(name string) (column, bool)
+	// knowsAll means that the item has no column which that function does not find.
+	knowsAll bool
+}
+
+// scope has the names that an expression can use.
+type scope struct {
+	outer        *scope
+	items        []item
+	commonTables []string
+	// aliases are those of the SELECT list, which SQLite lets a condition use.
+	aliases []string
+	// mergesColumns means that USING or NATURAL makes one column of two.
+	mergesColumns bool
+}
+
+func (s *scope) allCommonTables() (names []string) {
+	for ; s != nil; s = s.outer {
+		names = append(names, s.commonTables...)
+	}
+	return names
+}
+
+func (a *analyzer) isSameName(x, y string) bool {
+	return x == y || !a.dialect.TypedParams && strings.EqualFold(x, y)
+}
+
+func (a *analyzer) containsName(names []string, name string) bool {
+	return slices.ContainsFunc(names, func(other string) bool { return a.isSameName(other, name) })
+}
+
+// match is the outcome of looking for a column in one scope.
+type match uint8
+
+const (
+	found   match = iota
+	missing       // An outer scope may have it.
+	unclear       // It may be in this scope, but leads to no single column of a table.
+)
+
+// column returns the column of a table that an expression consists of.
+func (a *analyzer) column(expression terms, s *scope) (column, bool) {
+	parts, rest := expression.bare().dotted()
+	if parts == nil || len(rest) > 0 {
+		return column{}, false
+	}
+	name, qualifier := parts[len(parts)-1], ""
+	if len(parts) > 1 {
+		qualifier = parts[len(parts)-2]
+	}
+	for ; s != nil; s = s.outer {
+		c, outcome := a.find(s, qualifier, name)
+		if outcome != missing {
+			return c, outcome == found
+		}
+	}
+	return column{}, false
+}
+
+// find looks for a column in one scope. The qualifier may be empty.
+func (a *analyzer) find(s *scope, qualifier, name string) (column, match) {
+	if qualifier == "" && s.mergesColumns || !a.spend(len(s.items)) {
+		return column{}, unclear
+	}
+	var matches []column
+	mayHaveIt := qualifier == "" && a.containsName(s.aliases, name)
+	for _, it := range s.items {
+		if qualifier != "" && !a.isSameName(it.name, qualifier) {
+			continue
+		}
+		mayHaveIt = mayHaveIt || qualifier != "" || !it.knowsAll
+		if it.column == nil {
+			continue
+		}
+		if c, ok := it.column(name); ok {
+			matches = append(matches, c)
+		}
+	}
+	switch {
+	case len(matches) == 1: // The database would reject the name if another item had it too.
+		return matches[0], found
+	case len(matches) == 0 && !mayHaveIt:
+		return column{}, missing
+	}
+	return column{}, unclear
+}
+
+// aliasOf returns the name that an element of a SELECT list ends with. isAlias is false if the
+// element is just a column, or has no name. For a + b, it takes b for an alias, which is harmless.
+func aliasOf(element terms) (name string, isAlias bool) {
+	last := len(element) - 1
+	if last < 0 || !element[last].isName() {
+		return "", false
+	}
+	return element[last].Text, last > 0 && !element[last-1].Is(".")
+}
+
+// output returns the column of a table that a block returns under a name. b may be nil.
+func (a *analyzer) output(b *block, name string) (column, bool) {
+	if b == nil || !a.spend(len(b.list)) {
+		return column{}, false
+	}
+	for _, element := range b.list {
+		if own, _ := aliasOf(element); a.isSameName(own, name) {
+			return a.returned(b, element)
+		}
+		last := len(element) - 1
+		if !element.has(last, "*") {
+			continue
+		}
+		qualifier := ""
+		if last >= 2 {
+			qualifier = element[last-2].Text
+		}
+		if c, outcome := a.find(b.scope, qualifier, name); outcome == found {
+			return c, a.isKept(b, c)
+		}
+	}
+	return column{}, false
+}
+
+// returned finds the column of a table that an element of a block's list consists of.
+func (a *analyzer) returned(b *block, element terms) (column, bool) {
+	expression, _ := element.cut("as")
+	c, ok := a.column(expression, b.scope)
+	return c, ok && a.isKept(b, c)
+}
+
+// isKept reports whether all rows behind a row of the result have its value in a column.
+func (a *analyzer) isKept(b *block, c column) bool {
+	return b.groupBy == nil || slices.ContainsFunc(b.groupBy, func(expression terms) bool {
+		grouped, ok := a.column(expression, b.scope)
+		return ok && grouped == c
+	})
+}

@@ -1,0 +1,215 @@
+package analysis
+
+import "slices"
+
+// context has facts that hold wherever a part of a statement affects the result. The facts of the
+// outer contexts hold too. In
+//
+//	SELECT * FROM tasks LEFT JOIN comments ON task_id = tasks.id WHERE team_id = 7
+//
+// the context of tasks has the fact of WHERE. That of comments lies within it, and adds the fact of
+// ON. A context gains facts until the whole statement is parsed.
+type context struct {
+	facts []*fact
+	outer *context
+}
+
+// use is one occurrence of a table in a statement.
+type use struct {
+	table   *Table
+	context *context
+}
+
+// block is one SELECT.
+type block struct {
+	scope   *scope
+	context *context
+	list    []terms
+	groupBy []terms
+
+	aggregates bool
+	hasRollup  bool
+	// picksRows means that other rows decide whether and how a row is in the result, as under a
+	// limit or a window.
+	picksRows bool
+}
+
+// mayInventRow reports whether the block can return a row although none meets its conditions, as
+// SELECT count(*) does.
+func (b *block) mayInventRow() bool { return b.hasRollup || b.aggregates && b.groupBy == nil }
+
+// clauses are the parts of a SELECT, in their order.
+type clauses [clauseCount]terms
+
+const (
+	listClause = iota
+	fromClause
+	whereClause
+	groupClause
+	havingClause
+	windowClause
+	orderClause
+	limitClause // also OFFSET, FETCH and FOR UPDATE, with their keywords
+	clauseCount
+)
+
+// query analyzes a query that sees the names of outer and matters only within a context. It returns
+// nil unless the query is a single SELECT.
+func (a *analyzer) query(ts terms, outer *scope, within *context) *block {
+	if !a.spend(len(ts) + 10) {
+		a.giveUp()
+		return nil
+	}
+	if ts.has(0, "with") {
+		outer = &scope{outer: outer}
+		ts = a.commonTables(ts[1:], outer)
+	}
+	operands := ts.split("union", "intersect", "except")
+	var only *block
+	for _, operand := range operands {
+		operand = operand.skip("all", "distinct")
+		if !operand.has(0, "select") {
+			a.scan(operand, &block{scope: outer, context: within}, within)
+			continue
+		}
+		b := a.block(a.clausesOf(operand[1:]), outer, within)
+		if len(operands) == 1 {
+			only = b
+		}
+	}
+	return only
+}
+
+// commonTables adds the names after WITH to a scope, and returns the query that follows them. A
+// common table gets no facts from its uses, and gives them none.
+func (a *analyzer) commonTables(ts terms, into *scope) terms {
+	isRecursive := ts.has(0, "recursive")
+	ts = ts.skip("recursive")
+	for {
+		head, body := ts.cut("as")
+		body = body.skip("not", "materialized")
+		if len(head) == 0 || len(body) == 0 || !body[:1].isSubquery() {
+			a.giveUp()
+			return nil
+		}
+		visible := into.allCommonTables()
+		into.commonTables = append(into.commonTables, head[0].Text)
+		if isRecursive {
+			visible = into.allCommonTables()
+		}
+		a.query(body[0].inner, &scope{commonTables: visible}, nil)
+		if !body.has(1, ",") {
+			return body[1:]
+		}
+		ts = body[2:]
+	}
+}
+
+// clausesOf cuts what follows SELECT into its clauses.
+func (a *analyzer) clausesOf(ts terms) (found clauses) {
+	current, start := listClause, 0
+	for i := 0; i < len(ts) && current != limitClause; i++ {
+		next, keywords := clauseAt(ts, i)
+		if next == listClause {
+			continue
+		}
+		if next <= current {
+			a.giveUp()
+			continue
+		}
+		found[current] = ts[start:i]
+		current, start = next, i+keywords
+	}
+	found[current] = ts[start:]
+	// These words show that a column with the name offset or window was taken for a keyword.
+	if slices.Concat(found[windowClause], found[limitClause]).contains("from", "or", "xor", "||") {
+		a.giveUp()
+	}
+	return found
+}
+
+// clauseAt returns the clause that begins at i, or listClause if none does. keywords is the number
+// of terms to skip.
+func clauseAt(ts terms, i int) (clause, keywords int) {
+	switch {
+	case ts.has(i, "from") && !ts.has(i-1, "distinct"):
+		return fromClause, 1
+	case ts.has(i, "where"):
+		return whereClause, 1
+	case ts.has(i, "group") && ts.has(i+1, "by"):
+		return groupClause, 2
+	case ts.has(i, "having"):
+		return havingClause, 1
+	case ts.has(i, "window"):
+		return windowClause, 1
+	case ts.has(i, "order") && ts.has(i+1, "by"):
+		return orderClause, 2
+	case ts.has(i, "limit", "offset", "fetch", "for"), ts.has(i, "lock") && ts.has(i+1, "in"):
+		return limitClause, 0
+	}
+	return listClause, 0
+}
+
+// block analyzes the clauses of a SELECT.
+func (a *analyzer) block(c clauses, outer *scope, within *context) *block {
+	list := c[listClause].skip("all", "distinct")
+	b := &block{
+		scope:      &scope{outer: outer},
+		context:    &context{outer: within},
+		list:       list.split(","),
+		aggregates: c[havingClause] != nil,
+		hasRollup:  c[groupClause].contains("rollup", "cube", "grouping"),
+		picksRows:  c[limitClause] != nil || list.has(0, "on"),
+	}
+	if c[groupClause] != nil {
+		b.groupBy = c[groupClause].split(",")
+	}
+	for _, element := range b.list {
+		if name, isAlias := aliasOf(element); isAlias {
+			b.scope.aliases = append(b.scope.aliases, name)
+		}
+	}
+	a.from(c[fromClause], b)
+	b.context.add(a.condition(c[whereClause], b, b.context))
+
+	// The other clauses are evaluated for the rows that meet the conditions, or for an invented one.
+	results := &context{outer: b.context}
+	a.scan(list, b, results)
+	for _, clause := range c[groupClause:] {
+		a.scan(clause, b, results)
+	}
+	if b.mayInventRow() {
+		results.outer = within
+	}
+	return b
+}
+
+func (c *context) add(facts []*fact) { c.facts = append(c.facts, facts...) }
+
+// subquery analyzes a query whose columns the statement goes on to test. It returns a function for
+// the block that has those columns, which gives nil if they lead to no table.
+//
+// A test of such a column usually narrows the rows inside as well. Under a limit it does not: in
+//
+//	SELECT * FROM (SELECT * FROM tasks ORDER BY due LIMIT 5) AS next WHERE team_id = 7
+//
+// a task of any team can displace one of team 7. The columns then belong to a second analysis of
+// the query, whose uses stand for the rows that were picked and get no keys themselves.
+func (a *analyzer) subquery(ts terms, outer *scope, within *context) func() *block {
+	b := a.query(ts, outer, within)
+	if b == nil || b.mayInventRow() {
+		return func() *block { return nil }
+	}
+	if !b.picksRows {
+		return func() *block { return b }
+	}
+	var picked *block
+	return func() *block {
+		if picked == nil {
+			known := len(a.uses)
+			picked = a.query(ts, outer, within)
+			a.uses = a.uses[:known]
+		}
+		return picked
+	}
+}

@@ -1,0 +1,132 @@
+package endpoints
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
+)
+
+// description is what a name in a statement stands for. It is not changed.
+type description struct {
+	// table is nil if the name's changes cannot be followed.
+	table *analysis.Table
+	// timed says why reads of it need a timer, instead of keys or beside them. It may be nil.
+	timed *finding.Finding
+	// hasTwins means that the name without its schema may stand for another table too.
+	hasTwins bool
+	// fullIdentity is that of [sqlinfo.Profile].
+	fullIdentity string
+}
+
+// sampleRows is the number of rows in which distinct values are counted. In a table with fewer, any
+// column can be searched without an index.
+const sampleRows = 5000
+
+// describe describes a name, and adds its table to the change feed. An error means that a later
+// attempt may succeed.
+func describe(ctx context.Context, db feed.Database, name row.Name) (*description, error) {
+	dialect, latest := sqldialect.Of(db.Engine()), sqldialect.Latest{DB: db}
+	places, err := dialect.Locate(ctx, latest, name)
+	if err != nil {
+		return nil, err
+	}
+	if len(places) == 0 {
+		return unfollowed(name, "Tidewire's database has no such table",
+			"Give Tidewire the database that the application reads."), nil
+	}
+	place := places[0]
+	table, err := db.Table(ctx, place.Name)
+	if errors.Is(err, feed.ErrNoTable) || errors.Is(err, feed.ErrTableUnfit) {
+		return unfollowed(place.Name, "its changes cannot be followed", err.Error()), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	d := &description{}
+	if place.HasPolicies {
+		d = unfollowed(place.Name, "its row-level security may depend on other tables",
+			"Declare the query, so that Tidewire follows the policies.")
+	}
+	d.hasTwins = len(places) > 1
+	d.table, err = profile(ctx, latest, table)
+	if err != nil {
+		return nil, err
+	}
+	if profiler, ok := feed.As[sqlinfo.Profiler](db); ok && dialect.PartialOldRows {
+		stored, err := profiler.ProfileTable(ctx, table)
+		if err != nil {
+			return nil, err
+		}
+		d.fullIdentity = stored.FullIdentity
+	}
+	return d, nil
+}
+
+func unfollowed(name row.Name, cause, fix string) *description {
+	subject := strings.TrimPrefix(name.String(), ".")
+	return &description{timed: new(timedFinding(subject, "it reads "+subject+", and "+cause, fix))}
+}
+
+// profile finds out how well each column of a table selects rows. It counts in a sample, because
+// the catalogs of MySQL and SQLite know little, and PostgreSQL's knows nothing before ANALYZE.
+func profile(ctx context.Context, db sqldialect.Selector, t *row.Table) (*analysis.Table, error) {
+	indexes, err := sqldialect.Of(t.Engine).Indexes(ctx, db, t.Name)
+	if err != nil {
+		return nil, err
+	}
+	counts, err := db.Select(ctx, sampleOf(t))
+	if err != nil {
+		return nil, err
+	}
+	profiled := &analysis.Table{Table: t, Sampled: int(counts[0][len(t.Columns)].Int())}
+	for i, c := range t.Columns {
+		leadsKey := !t.Keyless && t.Key[0] == i
+		p := analysis.Profile{
+			IsUnique:     leadsKey && len(t.Key) == 1,
+			IsSearchable: leadsKey || profiled.Sampled < sampleRows,
+			Distinct:     int(counts[0][i].Int()),
+		}
+		for _, x := range indexes {
+			if x.IsWhole() && x.Columns[0].Name == c.Name {
+				p.IsSearchable = true
+				p.IsUnique = p.IsUnique || x.Unique && len(x.Columns) == 1
+			}
+		}
+		profiled.Profiles = append(profiled.Profiles, p)
+	}
+	return profiled, nil
+}
+
+// sampleOf selects the number of distinct values of each column in a sample, and then its rows.
+func sampleOf(t *row.Table) feed.Select {
+	values, counts := []string{"1 AS one"}, []string{}
+	for i, c := range t.Columns {
+		if !analysis.CanTest(t, i) {
+			counts = append(counts, "0")
+			continue
+		}
+		value := sqltext.Quote(c.Name)
+		if c.Type.Kind == row.Text {
+			value = "substr(" + value + ", 1, 40)"
+		}
+		values = append(values, fmt.Sprintf("%s AS v%d", value, i))
+		counts = append(counts, fmt.Sprintf("count(DISTINCT v%d)", i))
+	}
+	result := &row.Table{Name: t.Name, Engine: t.Engine}
+	for range len(counts) + 1 {
+		count := row.Column{Name: "count", Type: row.Type{Kind: row.Int, Engine: t.Engine}}
+		result.Columns = append(result.Columns, count)
+	}
+	sql := fmt.Sprintf("SELECT %s, count(*) FROM (SELECT %s FROM %s LIMIT %d) AS sampled",
+		strings.Join(counts, ", "), strings.Join(values, ", "), sqltext.QuoteTable(t.Name), sampleRows)
+	return feed.Select{Table: result, SQL: sql}
+}

@@ -1,0 +1,179 @@
+package endpoints
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
+)
+
+// A ticket expires after the shortest of these times that applies.
+const (
+	fullLife = time.Hour
+	// clockLife is for a request that reads the clock, or whose ticket ignores some changes.
+	clockLife = 5 * time.Minute
+	// timedLife is for a request that depends on something which no key follows.
+	timedLife = 30 * time.Second
+	// pendingLife is the least for a request with a table that is not described yet. It grows with
+	// the wait, up to timedLife.
+	pendingLife = 250 * time.Millisecond
+)
+
+// draft gathers what the statements of one request depend on.
+type draft struct {
+	tables *tables
+	schema *schema
+
+	life      time.Duration
+	watches   map[string]*draftWatch // by the encoding of their paths
+	whole     map[row.Name]finding.Finding
+	timed     []finding.Finding
+	ownWrites map[row.Name]ownWrite
+}
+
+type draftWatch struct {
+	watch
+	table row.Name // the first of its path
+}
+
+func newDraft(t *tables) *draft {
+	return &draft{
+		tables: t, schema: t.current(), life: fullLife, watches: map[string]*draftWatch{},
+		whole: map[row.Name]finding.Finding{}, ownWrites: map[row.Name]ownWrite{},
+	}
+}
+
+func (d *draft) add(sql string, params []any) {
+	plan := d.schema.planOf(sql)
+	for _, name := range plan.Names {
+		d.addName(name)
+	}
+	for _, gap := range plan.Gaps {
+		d.addTimed(gapFinding(gap))
+	}
+	if plan.ReadsClock {
+		d.life = min(d.life, clockLife)
+	}
+	if plan.Write != nil {
+		d.addWrite(plan.Write)
+	}
+	for _, w := range plan.Bind(params) {
+		d.addWatch(w)
+	}
+}
+
+func (d *draft) addName(name row.Name) {
+	waited := d.tables.want(name)
+	switch known := d.schema.byName[name]; {
+	case known == nil:
+		d.life = min(d.life, max(waited, pendingLife), timedLife)
+	case known.hasTwins && name.Schema == "":
+		d.addTimed(twinsFinding(name.Table))
+	case known.timed != nil:
+		d.addTimed(*known.timed)
+	}
+}
+
+func (d *draft) addTimed(why finding.Finding) {
+	d.life = min(d.life, timedLife)
+	if !slices.Contains(d.timed, why) {
+		d.timed = append(d.timed, why)
+	}
+}
+
+func (d *draft) addWrite(w *analysis.Write) {
+	table := d.schema.table(w.Name)
+	if table == nil { // No request reads it.
+		return
+	}
+	written := d.ownWrites[table.Name]
+	written.inserts = written.inserts || w.Inserts
+	for _, c := range table.Columns {
+		isSet := slices.ContainsFunc(w.Columns, func(name string) bool {
+			return name == c.Name || table.Column(name) < 0 && strings.EqualFold(name, c.Name)
+		})
+		if isSet && !slices.Contains(written.columns, c.Name) {
+			written.columns = append(written.columns, c.Name)
+		}
+	}
+	d.ownWrites[table.Name] = written
+}
+
+// addWatch adds a path, and the rest of it from each later step.
+func (d *draft) addWatch(w analysis.Watch) {
+	if w.Path.IsWhole() {
+		d.whole[w.Path[0].Table] = wholeFinding(w.Path[0].Table)
+		return
+	}
+	for i, step := range w.Path {
+		encoded := w.Path[i:].Encode()
+		known := d.watches[encoded]
+		if known == nil {
+			known = &draftWatch{watch{id: pathID{encoded: encoded}}, step.Table}
+			d.watches[encoded] = known
+		}
+		known.hashes = append(known.hashes, w.Hashes...)
+	}
+}
+
+// ticket completes one that has its issuer and the times of its request.
+func (d *draft) ticket(t ticket) *ticket {
+	read := map[row.Name]bool{}
+	for name := range d.whole {
+		read[name] = true
+		id := pathID{encoded: analysis.WholeTable(name).Encode()}
+		t.watches = append(t.watches, watch{id: id, hashes: []uint32{0}})
+	}
+	maps.DeleteFunc(d.watches, func(_ string, w *draftWatch) bool { return read[w.table] })
+	for _, w := range d.watches {
+		read[w.table] = true
+		slices.Sort(w.hashes)
+		w.hashes = slices.Compact(w.hashes)
+		t.watches = append(t.watches, w.watch)
+	}
+	slices.SortFunc(t.watches, func(a, b watch) int { return cmp.Compare(a.id.encoded, b.id.encoded) })
+
+	maps.DeleteFunc(d.ownWrites, func(name row.Name, _ ownWrite) bool { return !read[name] })
+	t.ownWrites = d.ownWrites
+	if len(t.ownWrites) > 0 {
+		d.life = min(d.life, clockLife)
+	}
+	t.expires = t.issued.add(d.life)
+	return &t
+}
+
+// shrink makes the next ticket smaller. The longest list first gets short hashes, and then its table
+// is followed whole. If even the names of the tables are too long, only the timer remains.
+func (d *draft) shrink() {
+	if len(d.watches) == 0 {
+		clear(d.whole)
+		d.addTimed(tooManyTablesFinding)
+		return
+	}
+	size := func(w *draftWatch) int {
+		if w.id.isShort {
+			return len(w.hashes)
+		}
+		return 2 * len(w.hashes)
+	}
+	longest := slices.MaxFunc(slices.Collect(maps.Values(d.watches)), func(a, b *draftWatch) int {
+		return cmp.Or(cmp.Compare(size(a), size(b)), cmp.Compare(a.id.encoded, b.id.encoded))
+	})
+	if longest.id.isShort {
+		d.whole[longest.table] = longListFinding(longest.table)
+		return
+	}
+	longest.id.isShort = true
+	for i, hash := range longest.hashes {
+		longest.hashes[i] = longest.id.narrow(hash)
+	}
+}
+
+func compareNames(a, b row.Name) int {
+	return cmp.Or(cmp.Compare(a.Schema, b.Schema), cmp.Compare(a.Table, b.Table))
+}

@@ -1,0 +1,116 @@
+// Package endpoints tells a page when the rows that its backend has read may have changed. It is a
+// [source.Source]. spec/endpoints.md has the protocol and its bounds.
+//
+// The backend posts the statements of a request, and gets a ticket for its response. The ticket
+// names paths through the tables, and hashes of values on each: see package analysis. The page
+// subscribes with the ticket, on any node, and gets one signal. No node stores anything for a ticket
+// before that, and none runs the application's SQL.
+//
+// # No change is missed
+//
+// For each changed row, old and new, the node follows the subscribed paths with lookups by value.
+// Three things make that sound:
+//
+//   - A lookup sees the present, so it misses a parent row that has since moved or gone. A ticket
+//     therefore also watches the rest of each path, on which that parent's own change signals.
+//   - A change is stamped and signalled only when it is visible, so the refetch will see it.
+//   - A ring keeps recent changes, which closes the gap between the read and the subscription.
+//
+// A row that cannot be followed signals all subscribers of its path. Whatever else is not
+// understood shortens the life of the ticket, and an expired or unreadable ticket is signalled.
+//
+// # Overload
+//
+// Signals are paced, so overload delays screens and never floods the backend. Changes beyond the
+// bounds of memory count as one change of their whole table.
+package endpoints
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/node/rest"
+)
+
+// Config is what a [Service] needs. Only Backend may be nil.
+type Config struct {
+	Database feed.Database
+	// Engine runs the change feed of Database.
+	Engine *live.Engine
+	// Backend verifies the backend keys. Other nodes can read this node's tickets if it is a
+	// [KeyLister].
+	Backend          auth.Verifier
+	Problems         *rest.Problems
+	Logger           *slog.Logger
+	SignalsPerSecond int
+}
+
+// Service issues tickets, and signals their subscribers. Its methods may be used concurrently.
+type Service struct {
+	Config
+	clock  clock
+	sealer *sealer
+	tables *tables
+	inbox  *inbox
+	notes  notes
+	counts counts
+
+	use  sync.Once
+	used chan struct{} // closed by the first ticket that is issued or subscribed
+}
+
+// New returns a service. It starts nothing: see [Service.Run].
+func New(c Config) *Service {
+	s := &Service{Config: c, clock: newClock(), used: make(chan struct{})}
+	s.sealer = newSealer(c.Backend)
+	s.tables = newTables(c.Database, c.Logger, &s.notes)
+	s.inbox = newInbox(s.tables)
+	return s
+}
+
+// Run signals subscribers until ctx ends. It does nothing before the first ticket.
+func (s *Service) Run(ctx context.Context) {
+	select {
+	case <-s.used:
+	case <-ctx.Done():
+		return
+	}
+	s.Engine.Follow(s.inbox)
+	var describing sync.WaitGroup
+	defer describing.Wait()
+	describing.Go(func() { s.tables.run(ctx, s.inbox.invalidate) })
+	newMatcher(s).run(ctx)
+}
+
+func (s *Service) noteUse() { s.use.Do(func() { close(s.used) }) }
+
+type counts struct {
+	tickets, signals, wideSignals, lookups, lookupFailures atomic.Int64
+	subscriptions, delayed                                 atomic.Int64
+}
+
+// Stats are the figures of a service.
+type Stats struct {
+	// These only rise. WideSignals are the Signals that no key has caused.
+	Tickets, Signals, WideSignals, Lookups, LookupFailures int64
+	// Subscriptions wait for a signal, and Delayed of them only for their turn.
+	Subscriptions, Delayed int64
+	// WholeTables and TimedSources count the findings of those kinds.
+	WholeTables, TimedSources int
+}
+
+// Stats returns the present figures.
+func (s *Service) Stats() Stats {
+	c := &s.counts
+	return Stats{
+		Tickets: c.tickets.Load(), Signals: c.signals.Load(), WideSignals: c.wideSignals.Load(),
+		Lookups: c.lookups.Load(), LookupFailures: c.lookupFailures.Load(),
+		Subscriptions: c.subscriptions.Load(), Delayed: c.delayed.Load(),
+		WholeTables: s.notes.count(codeWhole), TimedSources: s.notes.count(codeTimed),
+	}
+}

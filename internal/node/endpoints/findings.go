@@ -1,0 +1,110 @@
+package endpoints
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
+)
+
+// The findings of live endpoints name tables and functions, but never quote SQL or parameters.
+const (
+	codeWhole   = "ENDPOINT_TABLE_WHOLE"
+	codeTimed   = "ENDPOINT_TIMED"
+	codeOldRows = "ENDPOINT_OLD_ROWS"
+)
+
+func wholeFinding(table row.Name) finding.Finding {
+	return finding.Warn(codeWhole, table.String(),
+		fmt.Sprintf("An endpoint reads %s without a key, so every change of it causes refetches.", table),
+		"Unless it seldom changes, select its rows by an equality such as team_id = $1, "+
+			"or join it to such a table by an indexed column.")
+}
+
+func longListFinding(table row.Name) finding.Finding {
+	return finding.Warn(codeWhole, table.String(),
+		fmt.Sprintf("An endpoint reads %s by more values than a ticket holds, "+
+			"so every change of it causes refetches.", table),
+		"Return fewer rows at a time, or also select them by one value such as team_id = $1.")
+}
+
+func timedFinding(subject, cause, fix string) finding.Finding {
+	const format = "Pages refetch an endpoint every %.0f seconds, because %s."
+	return finding.Warn(codeTimed, subject, fmt.Sprintf(format, timedLife.Seconds(), cause), fix)
+}
+
+var tooManyTablesFinding = timedFinding("request",
+	"it reads more tables than a ticket can name", "Split the endpoint.")
+
+func twinsFinding(table string) finding.Finding {
+	return timedFinding(table, "it reads "+table+", and several schemas have such a table",
+		"Name the schema in the statement.")
+}
+
+func gapFinding(gap analysis.Gap) finding.Finding {
+	if gap.Function == "" {
+		return timedFinding("statement", "it runs a statement whose form Tidewire does not know",
+			"Use plain SELECT statements with positional parameters, or declare the query.")
+	}
+	return timedFinding(gap.Function+"()",
+		fmt.Sprintf("it calls the function %s, which may read any table", gap.Function),
+		"Read those tables in the statement itself, or declare the query.")
+}
+
+func oldRowsFinding(table row.Name, fix string) finding.Finding {
+	return finding.Warn(codeOldRows, table.String(),
+		fmt.Sprintf("The feed lacks old rows of %s, so its updates and deletes cause unrelated refetches.", table),
+		fix)
+}
+
+// notes has the findings of the last [fullLife], since a ticket may last that long.
+type notes struct {
+	mu   sync.Mutex
+	seen map[finding.Finding]time.Time
+}
+
+const maxNotes = 200
+
+func (n *notes) add(f finding.Finding) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.seen == nil {
+		n.seen = map[finding.Finding]time.Time{}
+	}
+	if _, isKnown := n.seen[f]; isKnown || len(n.seen) < maxNotes {
+		n.seen[f] = time.Now()
+	}
+}
+
+// clear forgets the findings, which a migration may have fixed.
+func (n *notes) clear() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.seen)
+}
+
+func (n *notes) all() (findings []finding.Finding) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	maps.DeleteFunc(n.seen, func(_ finding.Finding, at time.Time) bool { return time.Since(at) > fullLife })
+	for f := range n.seen {
+		findings = append(findings, f)
+	}
+	return findings
+}
+
+func (n *notes) count(code string) (count int) {
+	for _, f := range n.all() {
+		if f.Code == code {
+			count++
+		}
+	}
+	return count
+}
+
+// Findings returns what recent tickets could not follow by keys.
+func (s *Service) Findings() []finding.Finding { return s.notes.all() }

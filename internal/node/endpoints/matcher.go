@@ -1,0 +1,222 @@
+package endpoints
+
+import (
+	"context"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
+)
+
+const (
+	// gatherTime is the least time between two batches.
+	gatherTime = 25 * time.Millisecond
+	sweepEvery = 500 * time.Millisecond
+	// readTimeout bounds the snapshot and the lookups of a batch, which delay all other signals.
+	readTimeout = 2 * time.Second
+)
+
+// matcher matches changes with subscriptions. One goroutine owns it.
+type matcher struct {
+	*Service
+	latest instant // that now has returned
+	ring   ring
+	index  index
+	pacer  pacer
+	old    oldColumns
+	// open has the subscriptions in the state waiting.
+	open map[*subscription]struct{}
+	// unconfirmed is a batch for which no snapshot could be taken yet.
+	unconfirmed *batch
+}
+
+func newMatcher(s *Service) *matcher {
+	return &matcher{
+		Service: s,
+		index:   index{byID: map[pathID]*path{}, byTable: map[row.Name][]*path{}},
+		pacer:   pacer{perSecond: float64(s.SignalsPerSecond)},
+		old:     oldColumns{store: s.Engine.OldRows(), byTable: map[row.Name]*need{}},
+		open:    map[*subscription]struct{}{},
+	}
+}
+
+// now returns a time that is later than any it has returned.
+func (m *matcher) now() instant {
+	m.latest = max(m.latest+1, m.clock.now())
+	return m.latest
+}
+
+func (m *matcher) run(ctx context.Context) {
+	sweeps := time.NewTicker(sweepEvery)
+	defer sweeps.Stop()
+	for {
+		select {
+		case <-m.inbox.wake:
+		case <-sweeps.C:
+			m.sweep()
+		case <-ctx.Done():
+			return
+		}
+		began := time.Now()
+		m.matchChanges(ctx)
+		arrived, left := m.inbox.takeSubscriptions()
+		m.admit(ctx, arrived)
+		for _, sub := range left {
+			m.move(sub, ended)
+		}
+		m.sendSignals()
+		backoff.Sleep(ctx, gatherTime-time.Since(began))
+	}
+}
+
+// move puts a subscription into a later state. It ignores an earlier one.
+func (m *matcher) move(sub *subscription, next state) {
+	if next <= sub.state {
+		return
+	}
+	delete(m.open, sub)
+	if sub.state == dueWide || sub.state == dueByKey {
+		m.pacer.queueOf(sub.state).remove(sub)
+	}
+	sub.state = next
+	switch next {
+	case waiting:
+		m.open[sub] = struct{}{}
+	case dueWide, dueByKey:
+		m.pacer.queueOf(next).add(sub)
+	case arriving, ended:
+	}
+	if next >= dueByKey {
+		for i := range sub.postings {
+			sub.postings[i].unlink()
+		}
+		sub.postings = nil
+	}
+}
+
+// matchChanges stamps the gathered changes, and makes their subscribers due. A change must not be
+// signalled before it is visible, and a snapshot begins only when it is.
+func (m *matcher) matchChanges(ctx context.Context) {
+	if m.unconfirmed == nil {
+		m.unconfirmed = m.inbox.takeChanges()
+	}
+	b := m.unconfirmed
+	if b == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	var trails map[*path]*trail
+	err := m.Database.Read(ctx, func(snapshot feed.Snapshot) error {
+		t := m.tracer(snapshot)
+		for table, changes := range b.byTable {
+			for _, p := range m.index.byTable[table] {
+				t.start(p, changes)
+			}
+		}
+		trails = t.run(ctx)
+		return nil
+	})
+	if trails == nil {
+		m.Logger.Warn("live endpoints wait for the database", "error", err)
+		return
+	}
+	m.unconfirmed = nil
+	b.stamp = m.now()
+	m.ring.add(b)
+	for p, trail := range trails {
+		m.record(p, trail)
+		m.notify(p, trail)
+	}
+	m.evict()
+}
+
+func (m *matcher) tracer(db sqldialect.Selector) *tracer {
+	return &tracer{
+		schema: m.tables.current(), db: db, counts: &m.counts, lacksOldRow: m.reportOldRows,
+		trails: map[*path]*trail{},
+	}
+}
+
+// reportOldRows advises a full replica identity, unless the index of old rows is about to serve.
+func (m *matcher) reportOldRows(name row.Name) {
+	known := m.tables.current().byName[name]
+	needed := m.old.byTable[name]
+	if known == nil || known.fullIdentity == "" || needed == nil {
+		return
+	}
+	if !m.old.store.Loads(needed.table) && !m.old.store.Covers(needed.table, needed.mask) {
+		m.notes.add(oldRowsFinding(name, known.fullIdentity))
+	}
+}
+
+// record keeps a trail for later subscriptions. Its changes follow those that the path has.
+func (m *matcher) record(p *path, t *trail) {
+	for hash, changes := range t.hits {
+		p.hits[hash] = append(p.hits[hash], changes...)
+		for _, c := range changes {
+			m.ring.charge(c.batch, hitBytes)
+		}
+	}
+	p.untraced = append(p.untraced, t.untraced...)
+}
+
+// notify makes the subscribers due that a trail concerns.
+func (m *matcher) notify(p *path, t *trail) {
+	var byKey, wide []*subscription
+	for hash, changes := range t.hits {
+		byKey = p.subscribers(byKey, hash, changes)
+	}
+	if t.untraced != nil {
+		for hash := range p.waiting {
+			wide = p.subscribers(wide, hash, t.untraced)
+		}
+	}
+	for _, sub := range byKey {
+		m.move(sub, dueByKey)
+	}
+	for _, sub := range wide {
+		m.move(sub, dueWide)
+	}
+}
+
+func (m *matcher) evict() {
+	if m.ring.evict(m.now()) {
+		for _, p := range m.index.byID {
+			p.forgetBefore(m.ring.floor + 1)
+		}
+	}
+}
+
+// sweep makes the expired subscriptions due, and frees what nobody needs. While changes do not
+// arrive, every ticket is followed by the timer.
+func (m *matcher) sweep() {
+	now := m.now()
+	isBlind := m.Engine.IsStale() || m.unconfirmed != nil
+	for sub := range m.open {
+		if sub.expires <= now || isBlind && sub.since.add(timedLife) <= now {
+			m.move(sub, dueWide)
+		}
+	}
+	m.evict()
+	m.index.dropUnused(now)
+	m.old.releaseUnless(m.index.byTable)
+}
+
+func (m *matcher) sendSignals() {
+	now := m.now()
+	for sub := m.pacer.next(now); sub != nil; sub = m.pacer.next(now) {
+		m.counts.signals.Add(1)
+		if sub.state == dueWide {
+			m.counts.wideSignals.Add(1)
+		}
+		m.move(sub, ended)
+		sub.signal(now)
+	}
+	m.counts.delayed.Store(int64(m.pacer.length()))
+	if m.pacer.length() > 0 {
+		nudge(m.inbox.wake)
+	}
+}

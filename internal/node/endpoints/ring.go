@@ -1,0 +1,116 @@
+package endpoints
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+)
+
+const (
+	ringTime      = time.Minute
+	maxRingBytes  = 32 << 20
+	maxBatchBytes = maxRingBytes / 4
+	// These estimate the memory of a change without its rows, of a cell, and of a hit on a path.
+	changeBytes, cellBytes, hitBytes = 96, 32, 48
+)
+
+// batch has the changes that have arrived together.
+type batch struct {
+	// stamp is a time at which they were visible, so that each read that begins later sees them.
+	stamp   instant
+	byTable map[row.Name][]*change
+	bytes   int
+}
+
+// change is a change in a batch.
+type change struct {
+	feed.Change
+	batch *batch
+}
+
+// add keeps a change. In a full batch, one change of the whole table takes its place.
+func (b *batch) add(c feed.Change) {
+	name := c.Table.Identity()
+	known := b.byTable[name]
+	if len(known) > 0 && known[len(known)-1].Op == feed.Invalidate {
+		return
+	}
+	bytes := changeBytes + rowBytes(c.Old) + rowBytes(c.New)
+	if b.bytes+bytes > maxBatchBytes {
+		c, bytes = feed.Change{Op: feed.Invalidate, Table: c.Table}, changeBytes
+	}
+	b.byTable[name] = append(known, &change{c, b})
+	b.bytes += bytes
+}
+
+func rowBytes(r row.Row) int {
+	bytes := cellBytes * len(r)
+	for _, cell := range r {
+		bytes += len(cell.Text())
+	}
+	return bytes
+}
+
+// isOwnWrite reports whether a change does no more than a request has done itself.
+func (c *change) isOwnWrite(written ownWrite) bool {
+	if c.Op != feed.Update || c.Old == nil || written.columns == nil {
+		return c.Op == feed.Insert && written.inserts
+	}
+	for i, column := range c.Table.Columns {
+		// An absent new cell is unchanged. An absent old one may have had any value.
+		hasChanged := c.Old[i] != c.New[i] && c.New[i].Kind() != row.Absent
+		if hasChanged && !slices.Contains(written.columns, column.Name) {
+			return false
+		}
+	}
+	return true
+}
+
+// ring has the recent batches, in the order of their stamps.
+type ring struct {
+	batches []*batch
+	bytes   int
+	// floor is the latest stamp that a change outside the ring may have.
+	floor instant
+}
+
+func (r *ring) add(b *batch) {
+	r.batches = append(r.batches, b)
+	r.bytes += b.bytes
+}
+
+// charge counts further memory that is freed with a batch.
+func (r *ring) charge(b *batch, bytes int) {
+	b.bytes += bytes
+	r.bytes += bytes
+}
+
+// evict drops old batches, and reports whether it has. It drops many at a time, because the caller
+// then goes through all paths.
+func (r *ring) evict(now instant) bool {
+	isOld := func(age time.Duration) bool { return len(r.batches) > 0 && r.batches[0].stamp.add(age) < now }
+	if r.bytes <= maxRingBytes && !isOld(ringTime+ringTime/6) {
+		return false
+	}
+	for r.bytes > maxRingBytes*3/4 || isOld(ringTime) {
+		r.floor = r.batches[0].stamp
+		r.bytes -= r.batches[0].bytes
+		r.batches[0] = nil
+		r.batches = r.batches[1:]
+	}
+	return true
+}
+
+// since returns the changes of a table with a stamp from a time on.
+func (r *ring) since(from instant, table row.Name) (changes []*change) {
+	first, _ := slices.BinarySearchFunc(r.batches, from, func(b *batch, from instant) int {
+		return cmp.Compare(b.stamp, from)
+	})
+	for _, b := range r.batches[first:] {
+		changes = append(changes, b.byTable[table]...)
+	}
+	return changes
+}

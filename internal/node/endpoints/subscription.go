@@ -1,0 +1,121 @@
+package endpoints
+
+import (
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/hub"
+	"github.com/tidewire/tidewire/internal/node/source"
+	"github.com/tidewire/tidewire/wire"
+)
+
+const (
+	maxPerConnection = 256
+	// Name stands for a ticket where subscriptions are listed by their query.
+	Name = "(ticket)"
+)
+
+// state says where a subscription is. It only moves forward, and may skip any state.
+type state uint8
+
+const (
+	arriving state = iota // The matcher has not seen it.
+	waiting               // No change has concerned it.
+	dueWide               // It waits for its turn, and still for a change by key, which goes first.
+	dueByKey              // It only waits for its turn.
+	ended
+)
+
+// subscription waits for the first change that concerns a ticket.
+type subscription struct {
+	service *Service
+	client  source.Client
+	sid     string
+
+	// Set by Begin, and then owned by the matcher.
+	state state
+	// since is the first stamp of a change that the response may lack.
+	since, expires instant
+	watches        []watch // until it has postings
+	postings       []posting
+	ownWrites      map[row.Name]ownWrite
+}
+
+// Key implements [source.Source]. Each sid is a subscription of its own, since the tabs that share a
+// connection may hold the same ticket.
+func (s *Service) Key(c wire.Command) (string, bool) {
+	if c.Type != wire.TypeSubscribe || c.Ticket == "" {
+		return "", false
+	}
+	return fmt.Sprintf("%s\x00%s %08x", Name, c.SID, crc32.ChecksumIEEE([]byte(c.Ticket))), true
+}
+
+// Limit implements [source.Source].
+func (s *Service) Limit() int { return maxPerConnection }
+
+// Subscribe implements [source.Source].
+func (s *Service) Subscribe(cl source.Client, c wire.Command) (source.Subscription, error) {
+	s.noteUse()
+	s.counts.subscriptions.Add(1)
+	return &subscription{service: s, client: cl, sid: c.SID}, nil
+}
+
+// Do implements [source.Source].
+func (s *Service) Do(source.Client, source.Subscription, wire.Command) error {
+	return wire.Errorf(wire.CodeDataInvalid, "a ticket can only be subscribed to")
+}
+
+// Begin implements [source.Subscription]. The client gets no answer before the signal.
+func (sub *subscription) Begin(c wire.Command) error {
+	s := sub.service
+	t := s.sealer.open(c.Ticket)
+	s.clock.adopt(&t)
+	sub.since = t.began
+	// The response has all changes up to a signal that the page had before it fetched, including the
+	// one that caused the refetch. That is not so if the ticket is older, as a cached one may be.
+	if signalled, ok := s.clock.parse(c.After); ok && signalled < t.issued {
+		sub.since = max(t.began, signalled+1)
+	}
+	sub.expires, sub.watches, sub.ownWrites = t.expires, t.watches, t.ownWrites
+	s.inbox.arrive(sub)
+	return nil
+}
+
+// signal ends the subscription, and tells its client to refetch.
+func (sub *subscription) signal(now instant) {
+	at := sub.service.clock.format(now)
+	changed := wire.Reply{Type: wire.TypeChanged, SID: sub.sid, ChangedAt: at}
+	sub.client.Later(sub, func() { sub.client.Finish(sub, changed) }) // A closing connection ends it.
+}
+
+// minds reports whether one of some changes of a table is more than the request writes itself.
+func (sub *subscription) minds(table row.Name, changes []*change) bool {
+	written := sub.ownWrites[table]
+	return slices.ContainsFunc(changes, func(c *change) bool { return !c.isOwnWrite(written) })
+}
+
+// End implements [source.Subscription].
+func (sub *subscription) End(later func()) {
+	sub.service.counts.subscriptions.Add(-1)
+	sub.service.inbox.leave(sub)
+	if later != nil {
+		later()
+	}
+}
+
+// Lane implements [source.Subscription].
+func (*subscription) Lane() string { return Name }
+
+// Channel implements [source.Subscription].
+func (*subscription) Channel() string { return "" }
+
+// Repeat implements [source.Subscription].
+func (*subscription) Repeat(wire.Command) error { return nil }
+
+// Recheck implements [source.Subscription]. The ticket is the permission.
+func (*subscription) Recheck() error { return nil }
+
+// Read implements [source.Subscription].
+func (*subscription) Read(hub.Position, int) ([]hub.Replayed, bool, error) { return nil, true, nil }

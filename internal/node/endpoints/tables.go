@@ -1,0 +1,204 @@
+package endpoints
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/db/dbschema"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+)
+
+const (
+	maxNames = 2000
+	// checkEvery is the time between two checks for a migration, and before a failure is retried.
+	checkEvery      = 5 * time.Second
+	describeTimeout = 30 * time.Second
+)
+
+// tables describes the names that tickets use, in the background. It describes a name again after a
+// migration or a reset of the feed, and at growing intervals, since a new table may fill quickly.
+// It forgets a name when no ticket can need it any more.
+type tables struct {
+	db     feed.Database
+	log    *slog.Logger
+	notes  *notes
+	schema atomic.Pointer[schema]
+	wake   chan struct{} // closed by nobody
+
+	mu     sync.Mutex // guards below
+	wanted map[row.Name]*wish
+}
+
+// wish is a name that tickets use.
+type wish struct {
+	first, last time.Time // its uses
+	due         time.Time // its next description
+	// mayLackChanges means that the feed was reset, and may no longer cover the table.
+	mayLackChanges bool
+}
+
+func newTables(db feed.Database, log *slog.Logger, n *notes) *tables {
+	t := &tables{db: db, log: log, notes: n, wake: make(chan struct{}, 1), wanted: map[row.Name]*wish{}}
+	t.schema.Store(newSchema(db.Engine(), map[row.Name]*description{}))
+	return t
+}
+
+func (t *tables) current() *schema { return t.schema.Load() }
+
+// want has a name described, and kept for the life of a ticket. It returns the time since the first
+// such call.
+func (t *tables) want(name row.Name) time.Duration {
+	now := time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	w := t.wanted[name]
+	if w == nil && len(t.wanted) >= maxNames {
+		return fullLife
+	}
+	if w == nil {
+		w = &wish{first: now}
+		t.wanted[name] = w
+		nudge(t.wake)
+	}
+	w.last = now
+	return now.Sub(w.first)
+}
+
+// describeAgain makes all descriptions due.
+func (t *tables) describeAgain(afterReset bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, w := range t.wanted {
+		w.due = time.Time{}
+		w.mayLackChanges = w.mayLackChanges || afterReset
+	}
+	nudge(t.wake)
+}
+
+// nudge wakes the receiver of a channel with room for one element.
+func nudge(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
+// run keeps the descriptions current until ctx ends. It calls invalidate for a table whose earlier
+// changes may be missing, once the later ones are certain to arrive.
+func (t *tables) run(ctx context.Context, invalidate func(*row.Table)) {
+	tick := time.NewTicker(checkEvery)
+	defer tick.Stop()
+	var catalog dbschema.Cache
+	version := ""
+	for {
+		select {
+		case <-t.wake:
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		if !t.forgetUnused() {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, describeTimeout)
+		latest := catalog.Version(limited, t.db, checkEvery/2)
+		cancel()
+		if latest != version {
+			version = latest
+			t.notes.clear()
+			t.describeAgain(false)
+		}
+		for name, w := range t.takeDue() {
+			t.refresh(ctx, name, w, invalidate)
+		}
+	}
+}
+
+// forgetUnused drops the names that no ticket needs, and reports whether any remain.
+func (t *tables) forgetUnused() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before := len(t.wanted)
+	maps.DeleteFunc(t.wanted, func(_ row.Name, w *wish) bool { return time.Since(w.last) > 2*fullLife })
+	if len(t.wanted) == before {
+		return before > 0
+	}
+	known, kept := t.current().byName, map[row.Name]*description{}
+	for name := range t.wanted {
+		if d := known[name]; d != nil {
+			kept[name] = d
+		}
+		if table := t.current().table(name); table != nil {
+			kept[table.Name] = known[table.Name]
+		}
+	}
+	t.schema.Store(newSchema(t.db.Engine(), kept))
+	return len(t.wanted) > 0
+}
+
+// takeDue returns the names to describe now, and schedules their next description.
+func (t *tables) takeDue() map[row.Name]wish {
+	now := time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	due := map[row.Name]wish{}
+	for name, w := range t.wanted {
+		if !w.due.After(now) {
+			due[name] = *w
+			w.due = now.Add(min(max(now.Sub(w.first), 2*checkEvery), fullLife))
+			w.mayLackChanges = false
+		}
+	}
+	return due
+}
+
+// refresh describes a name. w is its wish as it was when that became due.
+func (t *tables) refresh(ctx context.Context, name row.Name, w wish, invalidate func(*row.Table)) {
+	limited, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	before := t.current()
+	d, err := describe(limited, t.db, name)
+	if err != nil {
+		if ctx.Err() != nil {
+			return
+		}
+		t.log.Warn("describing a table for live endpoints failed", "table", name.Table, "error", err)
+		t.retry(name, w.mayLackChanges)
+		if before.byName[name] != nil && !w.mayLackChanges {
+			return
+		}
+		d = unfollowed(name, "Tidewire could not describe it", "See the server's log for the cause.")
+	}
+
+	next := maps.Clone(before.byName)
+	next[name] = d
+	if d.table != nil && d.table.Name != name {
+		next[d.table.Name] = d
+	}
+	t.schema.Store(newSchema(t.db.Engine(), next))
+
+	if former := before.table(name); former != nil && (d.table == nil || d.table.Name != former.Name) {
+		invalidate(former.Table)
+	}
+	if d.table == nil {
+		return
+	}
+	former := before.table(d.table.Name)
+	if former == nil || former.Table != d.table.Table || w.mayLackChanges {
+		invalidate(d.table.Table)
+	}
+}
+
+// retry makes a name due at the next check.
+func (t *tables) retry(name row.Name, mayLackChanges bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	w := t.wanted[name] // Only the caller's goroutine deletes names.
+	w.due = time.Now().Add(checkEvery / 2)
+	w.mayLackChanges = w.mayLackChanges || mayLackChanges
+}

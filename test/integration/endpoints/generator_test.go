@@ -1,0 +1,208 @@
+package endpoints_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/testenv/app"
+)
+
+// The generator has four tables of one form, and every query returns the same columns. Each integer
+// is one of a few, so that joins find rows and most writes still concern few statements.
+var (
+	generatedTables = []string{"ta", "tb", "tc", "td"}
+	integerColumns  = []string{"id", "x", "y"}
+	spellings       = []string{"red", "Red", "RED ", "réd", "blue", "green", "grey", "pink"}
+)
+
+const integers = 9
+
+type generator struct {
+	*rand.Rand
+	kind       app.Kind
+	hasLateral bool
+	aliases    int
+}
+
+func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
+
+// param writes a value between marks, which statement replaces.
+func (g *generator) param() string {
+	if g.IntN(4) == 0 {
+		return strconv.Itoa(g.IntN(integers))
+	}
+	return fmt.Sprintf("{%d}", g.IntN(integers))
+}
+
+var markedParam = regexp.MustCompile(`\{[^}]*\}`)
+
+func (g *generator) statement() (st statement) {
+	g.aliases = 0
+	st.SQL = markedParam.ReplaceAllStringFunc(g.query(nil, 2), func(marked string) string {
+		text := strings.Trim(marked, "{}")
+		if n, err := strconv.Atoi(text); err == nil {
+			st.Params = append(st.Params, n)
+		} else {
+			st.Params = append(st.Params, text)
+		}
+		return "?"
+	})
+	return st
+}
+
+func (g *generator) column(aliases []string) string {
+	return pick(g, aliases...) + "." + pick(g, integerColumns...)
+}
+
+// query returns a query that may refer to some outer aliases.
+func (g *generator) query(outer []string, depth int) string {
+	from, own := g.from(outer, depth)
+	body := " FROM " + from
+	if g.IntN(8) > 0 {
+		body += " WHERE " + g.condition(own, outer, depth)
+	}
+	shown := pick(g, own...)
+	id, x, y := shown+".id", shown+".x", g.column(own)
+	scalar := func() string {
+		inner := g.query(slices.Concat(own, outer), depth-1)
+		return fmt.Sprintf("(SELECT sum(q.id + 2 * q.x) FROM (%s) AS q)", inner)
+	}
+	if !g.hasLateral { // Such a database may not let a derived table see outer names.
+		scalar = func() string { return "(" + g.simple("sum(%s.id)", own, outer, depth-1) + ")" }
+	}
+	list := func(id, x, y, s string) string {
+		return fmt.Sprintf("%s AS id, %s AS x, %s AS y, %s AS s", id, x, y, s)
+	}
+	switch form := g.IntN(14); {
+	case form == 0:
+		return "SELECT " + list(id, x, y, "'limit'") + body + " ORDER BY 2, 1, 3 LIMIT 2"
+	case form == 1:
+		return "SELECT " + list("count(*)", x, "max("+y+")", "'group'") + body + " GROUP BY " + x
+	case form == 2:
+		return "SELECT " + list("count(*)", "min("+x+")", "max("+y+")", "'total'") + body
+	case form == 3:
+		return "SELECT DISTINCT " + list(y, x, y, "'distinct'") + body
+	case form == 4:
+		return "SELECT " + list(id, x, "count(*) OVER ()", "'window'") + body
+	case form == 5 && depth > 0:
+		other := g.simple("%[1]s.id, %[1]s.x, %[1]s.y, 'union'", nil, outer, depth-1)
+		return "SELECT " + list(id, x, y, "'union'") + body + pick(g, " UNION ", " EXCEPT ") + other
+	case form == 6 && depth > 0:
+		return "SELECT " + list(id, x, scalar(), shown+".s") + body
+	case form == 7 && depth > 0:
+		beside := "(" + g.simple("max(%s.y)", nil, outer, depth-1) + ")"
+		return "SELECT " + list("count(*)", "max("+x+")", beside, "'beside'") + body
+	case form == 8:
+		return "SELECT " + shown + ".*" + body
+	}
+	return "SELECT " + list(id, x, y, shown+".s") + body
+}
+
+// simple returns a query over one table, which is usually correlated with one of near.
+func (g *generator) simple(listFormat string, near, outer []string, depth int) string {
+	alias := g.alias()
+	where := g.condition([]string{alias}, slices.Concat(near, outer), depth)
+	if len(near) > 0 && g.IntN(4) > 0 {
+		where = g.column([]string{alias}) + " = " + g.column(near) + pick(g, "", " AND ("+where+")")
+	}
+	list := fmt.Sprintf(listFormat, alias)
+	return fmt.Sprintf("SELECT %s FROM %s AS %s WHERE %s", list, pick(g, generatedTables...), alias, where)
+}
+
+func (g *generator) alias() string {
+	g.aliases++
+	return fmt.Sprint("t", g.aliases)
+}
+
+func (g *generator) from(outer []string, depth int) (sql string, own []string) {
+	for i := range pick(g, 1, 1, 2, 2, 3) {
+		join := pick(g, "JOIN", "JOIN", "LEFT JOIN", "LEFT JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN")
+		if join == "FULL JOIN" && g.kind == app.MySQL {
+			join = "JOIN"
+		}
+		isSided := join == "RIGHT JOIN" || join == "FULL JOIN"
+		source := pick(g, generatedTables...)
+		switch form := g.IntN(6); {
+		case form == 0 && depth > 0 && i > 0 && g.hasLateral && !isSided:
+			source = "LATERAL (" + g.query(slices.Concat(own, outer), depth-1) + ")"
+		case form <= 1 && depth > 0:
+			source = "(" + g.query(nil, depth-1) + ")"
+		}
+		alias := g.alias()
+		if i == 0 {
+			sql, own = source+" AS "+alias, []string{alias}
+			continue
+		}
+		on := g.column([]string{alias}) + " = " + g.column(own)
+		own = append(own, alias)
+		if g.IntN(3) == 0 && join != "FULL JOIN" {
+			on += pick(g, " AND ", " AND ", " OR ") + g.condition(own, nil, depth-1)
+		}
+		sql += fmt.Sprintf(" %s %s AS %s ON %s", join, source, alias, on)
+	}
+	return sql, own
+}
+
+func (g *generator) condition(own, outer []string, depth int) string {
+	column := g.column(own)
+	switch form := g.IntN(24); {
+	case form < 3 && depth >= 0:
+		return g.condition(own, outer, depth-1) + " AND " + g.condition(own, outer, depth-1)
+	case form < 6 && depth >= 0:
+		either := g.condition(own, outer, depth-1) + " OR " + g.condition(own, outer, depth-1)
+		return pick(g, either, "("+either+")", "("+either+")", "NOT ("+either+")")
+	case form < 8 && depth > 0:
+		list := pick(g, "%s.id", "%s.id", "count(%s.id)")
+		return pick(g, "", "", "NOT ") + "EXISTS (" + g.simple(list, own, outer, depth-1) + ")"
+	case form < 10 && depth > 0:
+		inner := g.simple("%s."+pick(g, integerColumns...), nil, slices.Concat(own, outer), depth-1)
+		if g.kind != app.MySQL && g.IntN(3) == 0 {
+			inner += " ORDER BY 1 LIMIT 2"
+		}
+		return column + pick(g, " IN (", " IN (", " NOT IN (") + inner + ")"
+	case form < 13 && len(outer) > 0:
+		return column + " = " + g.column(outer)
+	case form == 13:
+		return fmt.Sprintf("%s %s (%s, %s)", column, pick(g, "IN", "IN", "NOT IN"), g.param(), g.param())
+	case form == 14:
+		return pick(g, column+" IS NULL", column+" < "+g.param(), column+" BETWEEN 2 AND "+g.param())
+	case form == 15:
+		return pick(g, own...) + ".s = {" + pick(g, spellings...) + "}"
+	case form == 16:
+		return pick(g, "1 = 0", column+" IN (NULL)", column+" = "+g.column(own))
+	case form == 17:
+		const format = "(%s, %s) IN ((%s, %s), (%s, %s))"
+		return fmt.Sprintf(format, column, g.column(own), g.param(), g.param(), g.param(), g.param())
+	}
+	return column + " = " + g.param()
+}
+
+func (g *generator) cell() string {
+	if g.IntN(8) == 0 {
+		return "NULL"
+	}
+	return strconv.Itoa(g.IntN(integers))
+}
+
+// put replaces the row with an id.
+func (g *generator) put(table string, id int) string {
+	return fmt.Sprintf("DELETE FROM %[1]s WHERE id = %[2]d; INSERT INTO %[1]s VALUES (%[2]d, %s, %s, '%s')",
+		table, id, g.cell(), g.cell(), pick(g, spellings...))
+}
+
+func (g *generator) write() string {
+	table, id := pick(g, generatedTables...), g.IntN(integers)
+	switch g.IntN(8) {
+	case 0:
+		return fmt.Sprintf("DELETE FROM %s WHERE id = %d", table, id)
+	case 1, 2:
+		return g.put(table, id)
+	case 3:
+		return fmt.Sprintf("UPDATE %s SET s = '%s' WHERE id = %d", table, pick(g, spellings...), id)
+	}
+	return fmt.Sprintf("UPDATE %s SET %s = %s WHERE id = %d", table, pick(g, "x", "y"), g.cell(), id)
+}

@@ -1,0 +1,115 @@
+package endpoints_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/testenv"
+	"github.com/tidewire/tidewire/internal/testenv/app"
+)
+
+// result returns the rows of a statement in a form that can be compared.
+func (s *site) result(st statement) string {
+	s.t.Helper()
+	rows, err := s.db.SQL.Query(s.native(st).SQL, st.Params...)
+	if err != nil {
+		s.t.Fatalf("%s: %v", st.SQL, err)
+	}
+	defer func() { _ = rows.Close() }()
+	var lines []string
+	for rows.Next() {
+		var id, x, y, text any
+		check(s.t, rows.Scan(&id, &x, &y, &text))
+		lines = append(lines, fmt.Sprintf("%v %v %v %s", id, x, y, text))
+	}
+	check(s.t, rows.Err())
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+// screen shows the result of a statement, and waits for its signal.
+type screen struct {
+	statement
+	ticket, sid, shown string
+}
+
+// The application's own SQL is the oracle. Half of the new screens subscribe only after the writes,
+// so that the ring has to signal them.
+func TestEachChangedResultIsSignalled(t *testing.T) {
+	t.Parallel()
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
+		g := &generator{Rand: testenv.Rand(t), kind: db.Kind, hasLateral: db.Kind == app.Postgres}
+		if db.Kind == app.MySQL {
+			g.hasLateral = !strings.Contains(db.Column("SELECT version()")[0], "MariaDB")
+		}
+		for _, table := range generatedTables {
+			db.Exec("CREATE TABLE " + table + " (id integer PRIMARY KEY, x integer, y integer, s varchar(20))")
+			var rows []string
+			for id := range integers {
+				rows = append(rows, g.put(table, id))
+			}
+			db.Exec(strings.Join(rows, "; "))
+		}
+		p := start(t, db, app.OpenOptions{}).connect(generatedTables...)
+
+		screens := make([]screen, testenv.Size(60, 200))
+		var changed, needless, kept int
+		end := time.Now().Add(testenv.Convergence(t))
+		for round := 0; round < testenv.Size(12, 100) || time.Now().Before(end); round++ {
+			for i := range screens {
+				if s := &screens[i]; s.sid == "" {
+					s.statement = g.statement()
+					answer := p.issue(s.statement)
+					if len(answer.Timed) > 0 {
+						t.Fatalf("%s is timed: %v", s.SQL, answer.Timed)
+					}
+					s.ticket, s.shown = answer.Ticket, p.result(s.statement)
+					if g.IntN(2) == 0 {
+						s.sid = p.subscribe(s.ticket, "")
+					}
+				}
+			}
+			var writes []string
+			for range pick(g, 1, 1, 2, 3) {
+				writes = append(writes, g.write())
+			}
+			db.Exec(strings.Join(writes, "; "))
+			p.settle()
+			for i := range screens {
+				if s := &screens[i]; s.sid == "" {
+					s.sid = p.subscribe(s.ticket, "")
+				}
+			}
+			p.await(p.subscribe("none", ""))
+			p.await(p.subscribe("none", ""))
+
+			for i := range screens {
+				s := &screens[i]
+				now := p.result(s.statement)
+				switch isSignalled := p.isSignalled(s.sid); {
+				case now != s.shown && !isSignalled:
+					t.Fatalf("no signal for %s %v\nafter %s\nbefore:\n%s\nnow:\n%s", s.SQL, s.Params, writes, s.shown, now)
+				case now != s.shown:
+					changed++
+					s.sid = ""
+				case isSignalled:
+					needless++
+					s.sid = ""
+				case g.IntN(4) == 0: // Statements without a result would otherwise fill all screens.
+					p.send(map[string]any{"type": "unsubscribe", "sid": s.sid})
+					s.sid = ""
+					fallthrough
+				default:
+					kept++
+				}
+			}
+		}
+		t.Logf("%d changed results, %d needless signals, %d without a signal", changed, needless, kept)
+		if changed == 0 || kept < needless {
+			t.Error("the statements change too seldom or are signalled too often to show anything")
+		}
+	})
+}
