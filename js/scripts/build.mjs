@@ -51,6 +51,8 @@ const modules = {
     'orm/index': 'src/orm/index.ts',
     'bus/index': 'src/bus/index.ts',
     'devtools/index': 'src/devtools/index.ts',
+    'endpoints/index': 'src/endpoints/index.ts',
+    'refetch/index': 'src/refetch/index.ts',
     'local/index': 'src/local/index.ts',
     'match/index': 'src/match/index.ts',
     'crosstab/index': 'src/crosstab/index.ts',

@@ -17,6 +17,8 @@ interface Connection {
   readonly channels: Map<string, string>
   readonly queries: Map<string, string>
   readonly observed: Set<string>
+  /** The ticket of each sid. */
+  readonly tickets: Map<string, string>
 }
 
 /**
@@ -100,6 +102,26 @@ export class ManyServer {
     for (const connection of this.#connections) if ([...connection.queries.values()].includes(query)) this.#say(connection, patch)
   }
 
+  /** The tickets that each open connection waits for. */
+  get tickets(): string[][] {
+    return this.#connections.filter(({ open }) => open).map(({ tickets }) => [...tickets.values()])
+  }
+
+  /** Signals the subscriptions to a ticket, which ends them. */
+  signal(ticket: string): void {
+    for (const connection of this.#connections) {
+      for (const [sid] of [...connection.tickets].filter(([, other]) => other === ticket)) {
+        connection.tickets.delete(sid)
+        this.#say(connection, { type: 'changed', sid, at: 'at' })
+      }
+    }
+  }
+
+  #wait(connection: Connection, sid: string, ticket: string): void {
+    if (connection.tickets.size < this.limit) connection.tickets.set(sid, ticket)
+    else this.#say(connection, { type: 'refused', re: 'subscribe', sid, code: 'SUBSCRIPTION_LIMIT' })
+  }
+
   #log(channel: string): Entry[] {
     let log = this.logs.get(channel)
     if (!log) this.logs.set(channel, (log = []))
@@ -127,7 +149,7 @@ export class ManyServer {
 
   #accept(socket: Socket): void {
     this.sockets.push(socket)
-    this.#connections.push({ socket, read: 0, session: '', open: true, channels: new Map(), queries: new Map(), observed: new Set() })
+    this.#connections.push({ socket, read: 0, session: '', open: true, channels: new Map(), queries: new Map(), observed: new Set(), tickets: new Map() })
     this.#later(() => {
       if (!this.#of(socket)?.open) return
       ;(socket as unknown as { readyState: number }).readyState = 1
@@ -170,10 +192,11 @@ export class ManyServer {
     switch (frame.type) {
       case 'hello':
         connection.session = `s-${frame['client']}`
-        this.#say(connection, { type: 'welcome', spare: true, protocol: 1, connection: 'c', session: connection.session, actor: 'ann', heartbeatMs: 15_000, ...(this.expiresInMs && { expiresInMs: this.expiresInMs }), limits: { channels: this.limit } })
+        this.#say(connection, { type: 'welcome', spare: true, tickets: true, protocol: 1, connection: 'c', session: connection.session, actor: 'ann', heartbeatMs: 15_000, ...(this.expiresInMs && { expiresInMs: this.expiresInMs }), limits: { channels: this.limit } })
         return
       case 'subscribe':
         if (query) this.#follow(connection, frame)
+        else if (frame['ticket']) this.#wait(connection, sid, frame['ticket'] as string)
         else this.#subscribe(connection, frame)
         return
       case 'reach': {
@@ -187,6 +210,7 @@ export class ManyServer {
       case 'unsubscribe':
         for (const [name, other] of connection.channels) if (other === sid) connection.channels.delete(name)
         connection.queries.delete(sid)
+        connection.tickets.delete(sid)
         this.#say(connection, { type: 'unsubscribed', sid })
         return
       case 'publish': {

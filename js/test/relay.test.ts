@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type ClientOptions, createClient, defineMutation, type Token } from '../src/index.js'
 import { createLocal } from '../src/local/local.js'
+import { signalsOf } from '../src/refetch/signals.js'
 import type { Port } from '../src/relay/page.js'
 import { type Locks, Relay } from '../src/relay/relay.js'
 import { SessionStates } from '../src/relay/session-states.js'
@@ -180,6 +181,42 @@ class Tab {
 }
 
 const dataOf = (list: { getSnapshot(): { readonly messages: readonly { readonly data: unknown }[] } }) => list.getSnapshot().messages.map(({ data }) => data)
+
+describe('tickets on a shared connection', () => {
+  /** Opens a page for each list of tickets. `got` has the signals. */
+  async function waiting(world: World, ...pages: string[][]) {
+    const got: string[] = []
+    const cancels = pages.flatMap((tickets, page) => {
+      const signals = signalsOf(world.open().client)
+      return tickets.map((ticket) => signals.wait({ ticket }, (signal) => got.push(`${page} ${ticket} ${signal}`)))
+    })
+    await world.pass(500)
+    return { got, cancels }
+  }
+
+  it('signal only their own pages, and end with them', async () => {
+    const world = new World()
+    const { got, cancels } = await waiting(world, ['a', 'c', 'd'], ['b', 'c', 'e'], ['f'])
+    world.server.signal('b')
+    world.server.signal('c')
+    cancels[2]?.()
+    world.tabs[2]?.crash()
+    await world.pass(100)
+    expect(got).toEqual(['1 b changed', '0 c changed', '1 c changed'])
+    expect(world.server.tickets).toEqual([['a', 'e']])
+    world.kill()
+    await world.pass(500)
+    expect(world.server.tickets.flat().sort()).toEqual(['a', 'e'])
+  })
+
+  it('get another connection if they are too many together, and a refusal if one page has too many', async () => {
+    const world = new World()
+    world.server.limit = 2
+    const { got } = await waiting(world, ['a'], ['b', 'c', 'd'])
+    expect(world.server.tickets).toEqual([['a'], ['b', 'c']])
+    expect(got).toEqual(['1 d unavailable'])
+  })
+})
 
 describe('pages that share a connection', () => {
   // Shows K15.

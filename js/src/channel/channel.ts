@@ -247,7 +247,7 @@ export function createSharedChannel(name: string, link: Link) {
   function subscribe(resync = false, what: number = BEAT): void {
     if (!sid) return
     asked.push(what)
-    const frame = { type: 'subscribe', sid, channel: name, ...(connection._standby && { standby: true as const }) } as const
+    const frame = { type: 'subscribe', sid, channel: name, ...(connection._welcome?.standby && { standby: true as const }) } as const
     // The move of a live subscription says nothing about the roster: the server would not hear it.
     const presence = what > 0 || (what && live) ? undefined : roster._ask(hold._level as Mode, resync)
     const since = what > 0 ? { last: what } : (position ?? (last ? { last } : undefined))

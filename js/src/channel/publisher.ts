@@ -104,7 +104,7 @@ export function createPublisher(connection: Connection) {
         }, signal)
         const pending: Pending = {
           get _text() {
-            return connection._ordered ? `${text.slice(0, -1)},"run":${lane._run}}` : text
+            return connection._welcome?.ordered ? `${text.slice(0, -1)},"run":${lane._run}}` : text
           },
           _channel: channel,
           _held: () => lane._held,

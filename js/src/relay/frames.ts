@@ -39,7 +39,8 @@ export interface PagePublish {
 }
 
 /** A frame that a page sends to the relay. */
-export type PageFrame = PageSubscribe | PagePublish | Exclude<wire.ClientFrame, { type: 'subscribe' }>
+export type PageFrame =
+  PageSubscribe | PagePublish | wire.TicketFrame | Exclude<wire.ClientFrame, { type: 'subscribe' }>
 
 /** The server repeats the `tab` of a page's frame in its response. */
 export interface Tabbed {

@@ -48,7 +48,7 @@ export class Session {
       if (!page._greets) continue
       page._greets = false
       const expiresInMs = this.#expiresAt && Math.max(1, this.#expiresAt - Date.now())
-      page._tell({ ...this.#welcome, session: this.idOf(page), expiresInMs })
+      page._tell({ ...this.#welcome, session: this.idOf(page), expiresInMs, relaysTickets: true })
       const isOutdated = page._build !== undefined && build !== undefined && build !== page._build
       if (isOutdated) page._tell({ type: 'update-available', build })
     }

@@ -7,6 +7,7 @@
 //   Session        `hello`, `welcome` and token renewal
 //   Publisher      the messages that pages publish
 //   Subscriptions  channels and live queries, with their replay, presence and acknowledgements
+//   Tickets        the subscriptions of live endpoints
 //
 // A page's frame of an unknown type goes to the server, and the server's goes to all pages. An
 // Uplink never reconnects: when it ends, each page reconnects by itself with its own positions.
@@ -19,6 +20,7 @@ import { Pages, withTab, withTabInId } from './pages.js'
 import { Publisher } from './publisher.js'
 import { Session } from './session.js'
 import { type Connection, Subscriptions } from './subscriptions.js'
+import { Tickets } from './tickets.js'
 
 /** How many published messages may wait for the server's rate limit. More are refused. */
 const QUEUE_CAPACITY = 1024
@@ -54,6 +56,7 @@ export class Uplink {
   readonly #session = new Session(this.#pages)
   readonly #publisher = new Publisher(this.#queue, this.#session)
   readonly #subscriptions: Subscriptions
+  readonly #tickets: Tickets
   /** The latest `transport` frame, for pages that join later. */
   #transportFrame: string | undefined
   #lastHeartbeatAt = Date.now()
@@ -72,6 +75,7 @@ export class Uplink {
       movePage: (page, reason) => this.#movePage(page, reason),
     }
     this.#subscriptions = new Subscriptions(connection, cachedFrames)
+    this.#tickets = new Tickets(connection)
 
     socket.onopen = () => {
       this.#sendHello()
@@ -106,6 +110,7 @@ export class Uplink {
   removePage(page: Page, code: number): void {
     this.#pages.delete(page)
     this.#subscriptions.removePage(page)
+    this.#tickets.unsubscribe(page)
     // The page has found the connection dead, and must not be given the same one again.
     if (code === CLOSE_SERVER_SILENT) this.acceptsPages = false
     if (!this.#pages.size) this.#close(code >= FIRST_APPLICATION_CLOSE_CODE ? code : CLOSE_NORMAL, '')
@@ -125,9 +130,11 @@ export class Uplink {
         this.#send(text)
         break
       case 'subscribe':
-        this.#subscriptions.subscribe(page, frame)
+        if ('ticket' in frame) this.#tickets.subscribe(page, frame)
+        else this.#subscriptions.subscribe(page, frame)
         break
       case 'unsubscribe':
+        this.#tickets.unsubscribe(page, frame.sid)
         this.#subscriptions.unsubscribe(page, frame.sid)
         break
       case 'spare':
@@ -156,7 +163,7 @@ export class Uplink {
 
   #handleServerFrame(frame: ServerFrame, text: string): void {
     const subscriptions = this.#subscriptions
-    const handled = subscriptions.handleIfOnStandby(frame)
+    const handled = this.#tickets.handle(frame) || subscriptions.handleIfOnStandby(frame)
     if (handled) return
     switch (frame.type) {
       case 'welcome':

@@ -306,11 +306,9 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     welcomed = person
     identity = frame.identity
     login._welcomed(frame.cookies)
-    self._ordered = !!frame.ordered
-    self._standby = !!frame.standby
+    self._welcome = frame
     self._spare = !!frame.spare
     self._lookup = !!frame.lookup
-    self._streams = !!frame.streams
     self._conflicts = new Map(Object.entries(frame.conflicts ?? {}))
     me = defined<NonNullable<typeof me>>({ session, actor })
     queue._open(current as WebSocket, frame.limits, () => handler._ready(session))
@@ -457,15 +455,12 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     _tokens: tokens,
     /** The `credentials` of HTTP requests to the server. */
     _credentials: (options.cookies ? 'include' : 'same-origin') as RequestCredentials,
-    /** Whether the server keeps a publisher's order across rejections. */
-    _ordered: false,
-    _standby: false,
+    /** The first welcome of the latest connection, which says what the server supports. */
+    _welcome: undefined as Welcome | undefined,
     /** Whether the server can end kept results. Such a server also has `reach` and `rebase`. */
     _spare: false,
     /** Whether the server looks up writes. Undefined before the first connection. */
     _lookup: undefined as boolean | undefined,
-    /** Whether the server has subscriptions to durable streams. */
-    _streams: false,
     /** The mutations that detect conflicts, as the last server has described them. */
     _conflicts: new Map<string, ComparedWrite>(),
     /** Why dials fail, until one succeeds or the client stops. */

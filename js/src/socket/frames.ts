@@ -26,6 +26,7 @@ export type ClientFrame =
   | { readonly type: 'hello'; readonly protocol: number; readonly client: string; readonly build?: string | undefined }
   | SubscribeFrame
   | QueryFrame
+  | TicketFrame
   | { readonly type: 'unsubscribe'; readonly sid: string }
   | { readonly type: 'spare'; readonly sid: string; readonly spare: boolean }
   | { readonly type: 'reach'; readonly id: string }
@@ -68,6 +69,22 @@ export interface QueryFrame {
   readonly orderSum?: true | undefined
   /** Asks that a commit also waits for this query if that needs a read. */
   readonly together?: true | undefined
+}
+
+/** The subscribe to the ticket of a live endpoint. `changed` is its answer, and ends it. */
+export interface TicketFrame {
+  readonly type: 'subscribe'
+  readonly sid: string
+  readonly ticket: string
+  /** The `at` of the latest `changed` from before the ticket's request began. */
+  readonly after?: string | undefined
+}
+
+/** Rows behind a ticket have changed. Only `tidewire/refetch` asks for this frame. */
+export interface ChangedFrame {
+  readonly type: 'changed'
+  readonly sid: string
+  readonly at: string
 }
 
 /** What decides which rows of an entity a live query shows, and where. */
@@ -173,6 +190,10 @@ export interface Welcome {
   readonly conflicts?: Readonly<Record<string, ComparedWrite>>
   /** Durable streams can be subscribed to, as the channels `stream/NAME`. */
   readonly streams?: boolean
+  /** The server takes a {@link TicketFrame}. */
+  readonly tickets?: boolean
+  /** The relay of a shared connection passes tickets on. It adds this itself. */
+  readonly relaysTickets?: boolean
   /** The server identifies clients without a token by their cookies. */
   readonly cookies?: boolean
   /** With `cookies`: a fingerprint of all claims. */

@@ -105,7 +105,7 @@ function createSharedStream(client: LinkedClient, name: string) {
   function read(): void {
     if (!connection._connected) return
     endAttempt()
-    if (connection._streams) {
+    if (connection._welcome?.streams) {
       attempt = subscribe(link, channel, cursor, follower)
       return
     }

@@ -1,0 +1,79 @@
+/** The backend's side of live endpoints: tells Tidewire which statements a request has run. */
+import { contextOf } from './context.js'
+import { serveFetch } from './fetch.js'
+import { type IncomingRequest, type OutgoingResponse, serveNode } from './node.js'
+import { Registrar } from './registrar.js'
+import { Tracer } from './tracer.js'
+
+export type { IncomingRequest, OutgoingResponse }
+
+/** Options of {@link liveEndpoints}. A build may lack `url` and `key`; pages poll without them. */
+export interface LiveEndpointsOptions {
+  /** The address of Tidewire, such as `http://127.0.0.1:8080`. */
+  readonly url: string | URL | undefined
+  /** One of the server's `backend_keys`. */
+  readonly key: string | undefined
+  /** How long a response waits for its ticket. Default 250. */
+  readonly timeoutMs?: number | undefined
+}
+
+/** The result of {@link LiveEndpoints.track}. */
+export interface Tracked<T> {
+  readonly value: T
+  /** The ticket for `whenChanged`. It is null if no statement has run. */
+  readonly ticket: string | null
+}
+
+/** Makes endpoints live. Its members work without `this`. */
+export interface LiveEndpoints {
+  /** Wraps a fetch handler. A GET request with the header `Tidewire-Live` gets a ticket. */
+  <Incoming extends Request = Request, Rest extends unknown[] = []>(
+    handler: (request: Incoming, ...rest: Rest) => Response | Promise<Response>,
+  ): (request: Incoming, ...rest: Rest) => Promise<Response>
+  /** Wraps a handler of `node:http` in the same way. */
+  node<Incoming extends IncomingRequest, Outgoing extends OutgoingResponse, Result>(
+    handler: (request: Incoming, response: Outgoing) => Result,
+  ): (request: Incoming, response: Outgoing) => Result
+  /** Does the same for all later routes of Express. Mount it before the session's middleware. */
+  middleware(request: IncomingRequest, response: OutgoingResponse, next: () => void): void
+  /** Records what a pool or connection of pg, postgres.js or mysql2 runs. Use the result. */
+  trace<Driver extends object>(driver: Driver): Driver
+  /** Records a statement of another driver. Outside a live request, it does nothing. */
+  record(sql: string, params?: readonly unknown[]): void
+  /** Runs a function, such as a server component's reads, and returns a ticket with its value. */
+  track<T>(read: () => T | PromiseLike<T>): Promise<Tracked<T>>
+  /** Withholds the request's ticket. Call it if a response with status 200 reports an error. */
+  discard(): void
+}
+
+/** Returns the wrappers that make a backend's reads live. Tidewire's failure never fails them. */
+export function liveEndpoints({ url = '', key = '', timeoutMs = 250 }: LiveEndpointsOptions): LiveEndpoints {
+  const context = contextOf(String(url))
+  const registrar = new Registrar(context, { url, key, timeoutMs })
+  const tracer = new Tracer(context)
+
+  const wrap =
+    <Incoming extends Request, Rest extends unknown[]>(
+      handler: (request: Incoming, ...rest: Rest) => Response | Promise<Response>,
+    ) =>
+    (request: Incoming, ...rest: Rest) =>
+      serveFetch(registrar, request, () => handler(request, ...rest))
+
+  const members: Pick<LiveEndpoints, keyof LiveEndpoints> = {
+    node: (handler) => (request, response) => serveNode(registrar, request, response, () => handler(request, response)),
+    middleware: (request, response, next) => serveNode(registrar, request, response, next),
+    trace: (driver) => tracer.trace(driver),
+    record: (sql, params) => tracer.record([sql, params]),
+    track: (read) =>
+      registrar.record(async (recording) => {
+        try {
+          const value = await read()
+          return { value, ticket: await registrar.ticketOf(recording) }
+        } finally {
+          recording.close()
+        }
+      }),
+    discard: () => context.storage.getStore()?.discard(),
+  }
+  return Object.assign(wrap, members)
+}

@@ -1,0 +1,91 @@
+/** A statement's text and parameters, as a driver has them. */
+export type Statement = readonly [sql: unknown, params?: unknown]
+
+/** The server takes a body of 1 MiB. The rest is for the members around the statements. */
+const MAX_BYTES = 1_000_000
+const MAX_DEFERRED = 10_000
+const MAX_STRING = 1000
+/** The server matches this parameter with every value. */
+export const ANY_VALUE = Object.freeze({})
+/** The server cannot parse this statement, and so lets the ticket expire soon. */
+const UNKNOWN = '{"sql":"","params":[]}'
+
+const encoder = new TextEncoder()
+
+/**
+ * The statements of one request, without duplicates and within the size that the server takes.
+ * Copies of this module in other bundles call its methods, so those stay compatible.
+ */
+export class Recording {
+  readonly beganAt = performance.now()
+  #state: 'open' | 'discarded' | 'closed' = 'open'
+  /** A recording that encloses this one depends on the same statements. */
+  #outer: Recording | undefined
+  /** The JSON of each statement. */
+  readonly #statements = new Set<string>()
+  readonly #deferred: (() => Statement | undefined)[] = []
+  #bytes = 0
+
+  constructor(outer: Recording | undefined) {
+    this.#outer = outer
+  }
+
+  add(statement: Statement): void {
+    this.#outer?.add(statement)
+    if (this.#state === 'open') this.#store(statement)
+  }
+
+  /** Adds a statement that is known only at the end. `read` returns nothing if it never ran. */
+  defer(read: () => Statement | undefined): void {
+    this.#outer?.defer(read)
+    if (this.#state !== 'open') return
+    if (this.#deferred.length < MAX_DEFERRED) this.#deferred.push(read)
+    else this.#statements.add(UNKNOWN)
+  }
+
+  discard(): void {
+    this.#outer?.discard()
+    if (this.#state === 'open') this.#state = 'discarded'
+  }
+
+  /**
+   * Returns the JSON of each statement, and forgets them: a database connection that the request
+   * has opened keeps the request's context for its whole life.
+   */
+  close(): string[] | 'discarded' {
+    for (const read of this.#deferred.splice(0)) {
+      const statement = read()
+      if (statement) this.#store(statement)
+    }
+    const result = this.#state === 'discarded' ? 'discarded' : [...this.#statements]
+    this.#state = 'closed'
+    this.#outer = undefined
+    this.#statements.clear()
+    return result
+  }
+
+  #store([sql, values]: Statement): void {
+    const params = values ?? []
+    const isReadable = typeof sql === 'string' && Array.isArray(params)
+    const json = isReadable ? JSON.stringify({ sql, params: params.map(toParam) }) : UNKNOWN
+    if (this.#statements.has(json)) return
+    const bytes = this.#bytes + encoder.encode(json).length + ','.length
+    const fits = bytes <= MAX_BYTES
+    if (fits) this.#bytes = bytes
+    this.#statements.add(fits ? json : UNKNOWN)
+  }
+}
+
+function toParam(value: unknown): unknown {
+  if (!Array.isArray(value)) return toScalar(value)
+  const elements = value.map(toScalar)
+  return elements.includes(ANY_VALUE) ? ANY_VALUE : elements
+}
+
+function toScalar(value: unknown): unknown {
+  if (value === undefined || value === null) return null
+  if (value instanceof Date) return value.toJSON() ?? ANY_VALUE
+  if (typeof value === 'bigint') return String(value)
+  if (typeof value === 'string') return value.length <= MAX_STRING ? value : ANY_VALUE
+  return typeof value === 'boolean' || Number.isFinite(value) ? value : ANY_VALUE
+}
