@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/doctor"
 	"github.com/tidewire/tidewire/internal/testenv"
@@ -284,5 +285,24 @@ entities: [{name: user, from: users, visible: id = $actor.id AND NOT EXISTS (SEL
 queries: [{name: me, entity: user, guard: authenticated}]`)
 	if !errors.Is(err, doctor.ErrUnwell) {
 		t.Errorf("doctor gives %v, but no read of the query can succeed", err)
+	}
+}
+
+// The procedure commits, so a rollback would leave half of the mutation.
+func TestMySQLMutationWithSQLOutlastsALock(t *testing.T) {
+	t.Parallel()
+	db := newMySQLApp(t, `CREATE TABLE one (id int PRIMARY KEY, n int); INSERT INTO one VALUES (1, 0);
+		CREATE TABLE notes (id int AUTO_INCREMENT PRIMARY KEY);
+		CREATE PROCEDURE note() BEGIN INSERT INTO notes () VALUES (); COMMIT; END`)
+	s := serve(t, "database: "+db.url+`
+auth: {jwt: {secret: `+jwtSecret+`}}
+mutations: [{name: both, guard: public, sql: ["/* first */ CALL note()", "UPDATE one SET n = 1"]}]
+`, nil)
+	locking := orPanic(db.session.Begin())
+	orPanic(locking.Exec("UPDATE one SET n = 100"))
+	time.AfterFunc(2*time.Second, func() { _ = locking.Rollback() }) // A brief attempt lasts 1 s.
+	mustMutate(t, s, "both", "{}")
+	if got := db.value("SELECT concat(n, ' ', (SELECT count(*) FROM notes)) FROM one"); got != "1 1" {
+		t.Errorf("n and the number of notes are %s, want 1 1", got)
 	}
 }

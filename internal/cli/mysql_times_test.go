@@ -64,6 +64,46 @@ mutations:
     guard: public
 `
 
+const undeclaredYAML = `
+auth: {jwt: {secret: ` + jwtSecret + `}}
+mysql: {timestamps: utc}
+mutations:
+  - {name: add, guard: public, sql: ["INSERT INTO times (id, plain, note) VALUES (2, $at, $at)"]}
+  - {name: lax, guard: public, sql: ["INSERT IGNORE INTO times (id, stamp) VALUES (2, $at)"]}
+  - {name: purge, guard: public, sql: ["DELETE FROM times WHERE plain > $at"]}
+  - {name: note, guard: public, sql: ["UPDATE times SET note = $at WHERE plain IS NOT NULL"]}
+`
+
+// Only MySQL says where a statement takes a time. MariaDB's write is refused instead.
+func checkUndeclaredTimes(t *testing.T, db *mysqlApp) {
+	s := serve(t, "database: "+db.url+undeclaredYAML, nil)
+	const (
+		rows  = "SELECT coalesce(group_concat(concat_ws('|', id, stamp, plain, note)), '') FROM times"
+		first = "1|2027-06-01 13:00:00"
+	)
+	isMariaDB := strings.Contains(db.value("SELECT version()"), "MariaDB")
+	for _, c := range []struct{ name, at, want string }{
+		{"add", "2027-06-01T12:00:00+00:00", ",2|2027-06-01 12:00:00|2027-06-01T12:00:00+00:00"},
+		{"add", "2027-06-01T12:00:00.000Z", ",2|2027-06-01 12:00:00|2027-06-01T12:00:00.000Z"},
+		{"lax", "2027-06-01 14:00:00+02:00", ",2|2027-06-01 12:00:00"},
+		{"purge", "2027-06-01T12:00:00-02:00", ""},
+		{"note", "2027-06-01T12:00:00+02:00", "|2027-06-01T12:00:00+02:00"},
+	} {
+		db.exec("DELETE FROM times; INSERT INTO times (id, plain) VALUES (1, '2027-06-01 13:00:00')")
+		code, body := callAPI(t, "POST", s.url+"/v1/mutations/"+c.name, token(t, "1", nil),
+			rand.Text(), `{"input":{"at":"`+c.at+`"}}`)
+		if isMariaDB && c.name != "note" {
+			wantInText(t, body, "type: timestamptz")
+			c.want = ""
+		} else if code != 200 {
+			t.Errorf("%s(%s) = %d %s", c.name, c.at, code, body)
+		}
+		if got := db.value(rows); got != first+c.want {
+			t.Errorf("%s(%s) leaves %q, want %q", c.name, c.at, got, first+c.want)
+		}
+	}
+}
+
 // The server is in New York, which it knows only as SYSTEM.
 func TestMySQLTimesAreThoseOfTheApplication(t *testing.T) {
 	_ = time.Local.String() // The process reads its own zone before the variable changes.
@@ -85,6 +125,9 @@ func TestMySQLTimesAreThoseOfTheApplication(t *testing.T) {
 			checkTimes(t, db, serve(t, yaml+timesYAML, nil), c.zone)
 		})
 	}
+	t.Run("undeclared inputs", func(t *testing.T) {
+		checkUndeclaredTimes(t, newMySQLAppAt(t, addr, "", timesSchema))
+	})
 	t.Run("refusals", func(t *testing.T) {
 		db := newMySQLAppAt(t, addr, "", timesSchema+"; CREATE TABLE days (day date PRIMARY KEY)")
 		for setting, want := range map[string]string{

@@ -75,9 +75,6 @@ func (n *Node) newLedger(guards *rowguard.Guards) *keyreuse.Ledger {
 	for kind, link := range links {
 		keepers[kind] = link.Keeper
 	}
-	if n.hasPartialLedger() {
-		delete(keepers, "document") // Their records need a table of the database.
-	}
 	ledger := keyreuse.New(guards, keyreuse.Options{
 		Engine: n.queries.RowChecks(), Database: n.opts.Database, Keepers: keepers, Timeout: n.opts.CommandTimeout, Logger: n.log,
 	})

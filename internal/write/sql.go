@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/lanes"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -78,6 +79,14 @@ func (s *statement) bind(name string, engine row.Engine) string {
 		sql += sqldialect.Of(engine).Cast("timestamptz")
 	}
 	return sql
+}
+
+// Repeat says whether the database may roll the write back at a lock, and run it again.
+func (w *Write) Repeat() lanes.Repeat {
+	if w.def.SQL != nil && w.dialect().CommitsInSQL {
+		return lanes.Irreversible
+	}
+	return lanes.InPlace
 }
 
 // runSQL runs the statements of the write, and returns their RETURNING rows.

@@ -16,3 +16,6 @@ func (d *Database) Look(ctx context.Context) error {
 
 // IsFollowing reports whether the feed has a stream.
 func (d *Database) IsFollowing() bool { return d.feed.current() != nil }
+
+// LoadPause is how long a table that was created again stays unused.
+const LoadPause = loadPause

@@ -3,11 +3,13 @@ package mysql
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/mutation"
 )
 
 // This file has the server bound what a session of Tidewire can cost the application. The client
@@ -84,21 +86,28 @@ func (c *conn) noteLock(err error) {
 	c.metLock = c.metLock || number(err) == errLockTimeout
 }
 
-// keepWaiting is for work whose effects a rollback may not undo. It then waits for locks until its
-// deadline, and is not repeated.
-func (c *conn) keepWaiting(ctx context.Context) error {
-	c.isLasting = true
-	return c.applyLimits(unrepeatable(ctx))
-}
-
-func unrepeatable(ctx context.Context) context.Context { return lanes.With(ctx, lanes.Work{}) }
-
-// hasOtherEngines reports whether the database has tables without transactions, such as MyISAM's.
-// Any write may reach one through a trigger.
-func (d *Database) hasOtherEngines(ctx context.Context) (bool, error) {
+// noteOtherEngines looks for tables without transactions, such as MyISAM's. Any write may reach one
+// through a trigger.
+func (d *Database) noteOtherEngines(ctx context.Context) error {
 	found, err := texts(ctx, d.pool, `SELECT 1 FROM information_schema.tables
 		WHERE table_schema = database() AND table_type = 'BASE TABLE' AND engine <> 'InnoDB' LIMIT 1`)
-	return len(found) > 0, err
+	if len(found) > 0 {
+		d.writesMayLast.Store(true)
+	}
+	return err
+}
+
+// rollBackAtLock finds a table that [Database.noteOtherEngines] has missed. If a part of the write
+// remains, it returns a refusal, which neither [Database.borrow] nor a client repeats.
+func (c *conn) rollBackAtLock(ctx context.Context) error {
+	warnings, _ := texts(ctx, c, "ROLLBACK; SHOW WARNINGS") // This fails only with the connection.
+	if !slices.ContainsFunc(warnings, func(w []string) bool { return w[1] == "1196" }) {
+		return nil
+	}
+	c.metLock = false
+	c.d.writesMayLast.Store(true)
+	return mutation.Refuse("", "the write has met a lock, and was rolled back "+
+		"except in a table without transactions")
 }
 
 // borrow calls f with a connection, as often as the [lanes.Work] of the context needs and allows.
@@ -106,6 +115,9 @@ func (d *Database) hasOtherEngines(ctx context.Context) (bool, error) {
 func (d *Database) borrow(ctx context.Context, use lanes.Use, f func(*conn) error) error {
 	work := lanes.WorkOf(ctx)
 	for {
+		if err := d.feed.awaitLoad(ctx); err != nil {
+			return err
+		}
 		wasBlocked, err := d.attempt(ctx, use, work, f)
 		if !wasBlocked || !work.IsRepeatable() {
 			return err
@@ -137,7 +149,6 @@ func (d *Database) attempt(
 	began := time.Now()
 	err = d.lend(ctx, pool, func(c *conn) error {
 		c.metLock = false
-		c.isLasting = false
 		if use == lanes.Write {
 			if err := c.applyLimits(ctx); err != nil {
 				return err
@@ -145,7 +156,7 @@ func (d *Database) attempt(
 		}
 		err := f(c)
 		// MariaDB reports NOWAIT as a timeout too, and that must not be repeated.
-		wasBlocked = err != nil && c.metLock && !c.isLasting && time.Since(began) > lockLimit/2
+		wasBlocked = err != nil && c.metLock && time.Since(began) > lockLimit/2
 		return err
 	})
 	return wasBlocked, err

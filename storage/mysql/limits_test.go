@@ -151,34 +151,62 @@ func TestTheServerEndsATransactionThatOutlastsItsDeadline(t *testing.T) {
 	})
 }
 
-func TestALockRepeatsNothingThatARollbackKeeps(t *testing.T) {
+// outlastLock runs a write while the application holds a row for longer than a brief attempt.
+func outlastLock(t *testing.T, db *app.Database, write func() error) error {
+	release := hold(t, db, "BEGIN; UPDATE one SET n = 100")
+	done := make(chan error, 1)
+	go func() { done <- write() }()
+	const waited = `SELECT id FROM information_schema.processlist
+		WHERE db = database() AND time >= 2 AND info LIKE 'UPDATE one%'`
+	testenv.Eventually(t, "the write has outlasted a brief attempt", func() bool {
+		return len(done) > 0 || len(db.Column(waited)) > 0 || len(db.Column("SELECT id FROM list")) > 1
+	})
+	release()
+	err := <-done
+	if got := db.Column("SELECT id FROM list"); len(got) != 1 {
+		t.Errorf("one write has left the rows %v", got)
+	}
+	return err
+}
+
+func TestALockRepeatsNoWriteToATableWithoutTransactions(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ schema, statement string }{
-		"MyISAM": {"ALTER TABLE list ENGINE = MyISAM", "INSERT INTO list () VALUES ()"},
-		"a procedure": {
-			"CREATE PROCEDURE note() BEGIN INSERT INTO list () VALUES (); COMMIT; END", "CALL note()",
-		},
+	const convert = "ALTER TABLE list ENGINE = MyISAM"
+	for name, c := range map[string]struct {
+		beforeOpen, afterOpen string
+		hasFeed, isRefused    bool
+	}{
+		"from the start":   {convert, "DO 0", false, false},
+		"seen by the feed": {"DO 0", convert, true, false},
+		"unseen":           {"DO 0", convert, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			db, adapter := newSchema(t, lockedTables+"; "+c.schema)
-			release := hold(t, db, "BEGIN; UPDATE one SET n = 100")
-			ctx, store := lanes.Repeatable(t.Context()), storeOf(t, adapter)
-			done := make(chan error, 1)
-			go func() {
-				done <- store.Write(ctx, func(tx mutation.Tx) error {
-					return errors.Join(execute(ctx, tx, c.statement), execute(ctx, tx, "UPDATE one SET n = 1"))
-				})
-			}()
-			const waited = "SELECT id FROM information_schema.processlist WHERE db = database() AND time >= 2 AND info LIKE 'UPDATE one%'"
-			testenv.Eventually(t, "the write has outlasted a brief attempt", func() bool {
-				return len(db.Column(waited)) > 0 || len(db.Column("SELECT id FROM list")) > 1
-			})
-			release()
-			must(t, <-done)
-			if got := db.Column("SELECT id FROM list"); len(got) != 1 {
-				t.Errorf("one write has left the rows %v", got)
+			db, adapter := newSchema(t, lockedTables+"; "+c.beforeOpen)
+			run(t, db.SQL, c.afterOpen)
+			if c.hasFeed {
+				newMirror(t, adapter, "one")
 			}
+			ctx, cancel := context.WithTimeout(lanes.Repeatable(t.Context()), testenv.Patience)
+			defer cancel()
+			store := storeOf(t, adapter)
+			write := func() error {
+				return store.Write(ctx, func(tx mutation.Tx) error {
+					return errors.Join(execute(ctx, tx, "INSERT INTO list () VALUES ()"),
+						execute(ctx, tx, "UPDATE one SET n = 1"))
+				})
+			}
+			if c.isRefused { // The client must not repeat it either, and the next one waits.
+				release := hold(t, db, "BEGIN; UPDATE one SET n = 100")
+				err := write()
+				release()
+				_, isRefusal := errors.AsType[*mutation.Refusal](err)
+				if rows := db.Column("SELECT id FROM list"); !isRefusal || len(rows) != 1 {
+					t.Fatalf("got %v and the rows %v, want a refusal and one row", err, rows)
+				}
+				run(t, db.SQL, "DELETE FROM list")
+			}
+			must(t, outlastLock(t, db, write))
 		})
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
@@ -156,14 +156,7 @@ func (tx *writeTx) Run(ctx context.Context, statement string, args []any) (found
 	return found, err
 }
 
-var procedureCall = regexp.MustCompile(`(?i)^\s*call\b`)
-
 func (tx *writeTx) execute(ctx context.Context, statement string, args []any) (sql.Result, error) {
-	if procedureCall.MatchString(statement) { // A procedure can commit.
-		if err := tx.conn.keepWaiting(ctx); err != nil {
-			return nil, err
-		}
-	}
 	if len(args) == 0 { // A savepoint cannot be prepared.
 		text, _ := rewrite(statement, tx.d.config.DBName)
 		return tx.conn.ExecContext(ctx, text)
@@ -171,6 +164,9 @@ func (tx *writeTx) execute(ctx context.Context, statement string, args []any) (s
 	prepared, args, err := tx.conn.prepare(ctx, statement, args)
 	if err != nil {
 		return nil, err
+	}
+	if slices.ContainsFunc(args, hasOffset) {
+		return tx.executeWithOffsets(ctx, statement, args)
 	}
 	return prepared.ExecContext(ctx, args...)
 }

@@ -14,14 +14,13 @@ const rollbackTimeout = 5 * time.Second
 // conn is a connection with its prepared statements. One goroutine uses it at a time.
 type conn struct {
 	*sql.Conn
-	d         *Database
-	pool      *connPool
-	prepared  map[string]*prepared
-	uses      uint64    // counts the uses of prepared statements
-	limits    limits    // what [conn.limitSQL] has set
-	metLock   bool      // see [conn.noteLock]
-	isLasting bool      // see [conn.keepWaiting]
-	released  time.Time // when it last became idle
+	d        *Database
+	pool     *connPool
+	prepared map[string]*prepared
+	uses     uint64    // counts the uses of prepared statements
+	limits   limits    // what [conn.limitSQL] has set
+	metLock  bool      // see [conn.noteLock]
+	released time.Time // when it last became idle
 }
 
 // connPool keeps connections, and opens them as they are needed. Unlike [sql.DB], it keeps each

@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/backoff"
@@ -42,6 +43,8 @@ func (s snapshot) Fence() feed.Fence { return s.fence }
 // errRetake means that a snapshot has no known place in the log, but that a later one may.
 var errRetake = errors.New("mysql: the snapshot must be taken again")
 
+var errLoading = fmt.Errorf("%w: a migration or a dump is under way", feed.ErrAltered)
+
 // Read implements [feed.Database].
 func (d *Database) Read(ctx context.Context, f func(feed.Snapshot) error) error {
 	return d.borrow(ctx, lanes.Read, func(c *conn) error {
@@ -74,6 +77,9 @@ func (c *conn) begin(ctx context.Context) (fence, error) {
 }
 
 func (c *conn) tryBegin(ctx context.Context, s *stream) (fence, error) {
+	if c.d.feed.mayShowLoad() {
+		return fence{}, errLoading
+	}
 	if s == nil {
 		// The reset of the next stream voids this read. The sink may still be getting the last one.
 		at := fence{at: c.d.feed.lastDecoded()}

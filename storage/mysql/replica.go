@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -53,6 +54,7 @@ func (d *Database) replicate(ctx context.Context, from logEnd, reader eventReade
 		Flavor:   protocol.MySQLFlavor,
 		Host:     d.config.Addr, User: d.config.User, Password: d.config.Passwd,
 		Dialer:          d.dialOnce(ctx),
+		TLSConfig:       d.negotiatedTLS(),
 		Option:          func(c *client.Conn) error { return expectServer(c, server, from) },
 		HeartbeatPeriod: heartbeatPeriod, ReadTimeout: silenceLimit, DisableRetrySync: true,
 		TimestampStringLocation: zone, RenderJSONAsMySQLText: true, FillZeroLogPos: true,
@@ -63,15 +65,20 @@ func (d *Database) replicate(ctx context.Context, from logEnd, reader eventReade
 	if d.maria {
 		config.Flavor = protocol.MariaDBFlavor
 	}
-	if !d.config.AllowFallbackToPlaintext || server.variables["Ssl_cipher"] != "" {
-		config.TLSConfig = d.config.TLS
-	}
 	r := &replica{syncer: replication.NewBinlogSyncer(config), hangUp: hangUp}
 	if r.events, err = r.syncer.StartSync(protocol.Position{Name: from.file, Pos: uint32(from.at.offset())}); err != nil {
 		r.close()
 		return nil, fmt.Errorf("mysql: requesting the binary log: %w", err)
 	}
 	return r, nil
+}
+
+// negotiatedTLS is for the replication library, which cannot fall back on plain text.
+func (d *Database) negotiatedTLS() *tls.Config {
+	if d.config.AllowFallbackToPlaintext && d.server.Load().variables["Ssl_cipher"] == "" {
+		return nil
+	}
+	return d.config.TLS
 }
 
 // dialOnce returns a dialer for one connection, which is closed when life ends. When the library

@@ -158,6 +158,9 @@ func (d *Database) beginStream(ctx context.Context) (*stream, error) {
 	if err = errors.Join(err, fatal(findings)); err != nil {
 		return nil, err
 	}
+	if err := d.noteOtherEngines(setup); err != nil { // A new trigger ends the former stream.
+		return nil, err
+	}
 	before, err := d.describeAgain(setup, d.tables.Load())
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -23,6 +24,10 @@ type prepared struct {
 	*sql.Stmt
 	order   []int  // the index of the argument for each question mark
 	lastUse uint64 // see conn.uses
+	// takesTime has an element for each question mark, as of typedAt: see [Database.timePlaces].
+	takesTime []bool
+	typedAt   time.Time
+	typedIn   uint64 // the number of the stream at that time
 }
 
 // rewrite makes numbered parameters positional, and replaces the schema "public" by a database. It

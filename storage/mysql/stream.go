@@ -23,6 +23,8 @@ type stream struct {
 	// renewal wakes the keeper of the past.
 	renewal chan struct{}
 	recent  recentGroups
+	// loadedBy is set before the stream begins: see [loadPause].
+	loadedBy time.Time
 
 	mu      sync.Mutex // guards below
 	changed signal

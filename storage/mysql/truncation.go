@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -18,8 +19,13 @@ import (
 // each stream begins with a search of the statements since the last one, and delivers a
 // [feed.Truncate] for the tables that they have emptied.
 
-// searchTimeout bounds the search, for which the feed waits.
-const searchTimeout = 3 * time.Second
+const (
+	// searchTimeout bounds the search, for which the feed waits.
+	searchTimeout = 3 * time.Second
+	// loadPause is how long reads and writes wait after a followed table was created again. A dump
+	// locks and fills it only afterwards, and an empty table of bans would admit everybody.
+	loadPause = 3 * time.Second
+)
 
 // truncationSearch is an [eventReader] that finds the emptied tables up to a place.
 type truncationSearch struct {
@@ -28,6 +34,8 @@ type truncationSearch struct {
 	followed  []string
 	file, end place
 	emptied   map[string]bool
+	// hasCreated means that a statement has created a followed table.
+	hasCreated bool
 }
 
 // queueTruncations gives a stream that has not begun its first transaction, if tables have been
@@ -36,6 +44,7 @@ func (s *stream) queueTruncations(former *stream) {
 	if former == nil || former.start.server != s.start.server {
 		return
 	}
+	s.loadedBy = former.loadedBy
 	from := former.decodedSoFar()
 	if from >= s.start.at {
 		return
@@ -54,6 +63,9 @@ func (s *stream) queueTruncations(former *stream) {
 	}
 	if !errors.Is(err, errEnded) {
 		s.d.log.Warn("a TRUNCATE since the last reset may have been missed", "error", err)
+	}
+	if search.hasCreated {
+		s.loadedBy = time.Now().Add(loadPause)
 	}
 	var truncations, invalidations []feed.Change
 	for name := range search.emptied {
@@ -83,9 +95,7 @@ func (ts *truncationSearch) HandleEvent(event *replication.BinlogEvent) error {
 		at = placeOf(string(e.NextLogName), e.Position)
 		ts.file = at
 	case *replication.QueryEvent:
-		for _, name := range ts.emptiedBy(string(e.Query), string(e.Schema)) {
-			ts.emptied[name] = true
-		}
+		ts.noteStatement(string(e.Query), string(e.Schema))
 	}
 	if at >= ts.end {
 		return errEnded
@@ -93,9 +103,9 @@ func (ts *truncationSearch) HandleEvent(event *replication.BinlogEvent) error {
 	return nil
 }
 
-// emptiedBy returns the followed tables that a statement truncates or drops. It takes the database
-// in which the statement has run.
-func (ts *truncationSearch) emptiedBy(statement, database string) (tables []string) {
+// noteStatement notes the followed tables that a statement truncates, drops or creates. It takes
+// the database in which the statement has run.
+func (ts *truncationSearch) noteStatement(statement, database string) {
 	tokens := sqltext.Significant(statement, sqltext.SQLite)
 	skip := func(words ...string) bool {
 		isAhead := len(tokens) > len(words) &&
@@ -106,18 +116,25 @@ func (ts *truncationSearch) emptiedBy(statement, database string) (tables []stri
 		return isAhead
 	}
 	isSame := func(a, b string) bool { return ts.server.fold(a) == ts.server.fold(b) }
+	empties, creates := true, false
 	switch {
 	case skip("drop", "database"), skip("drop", "schema"):
 		skip("if", "exists")
 		if isSame(tokens[0].Text, ts.database) {
-			return ts.followed
+			for _, name := range ts.followed {
+				ts.emptied[name] = true
+			}
 		}
-		return nil
-	case skip("drop", "table"), skip("truncate", "table"), skip("truncate"),
-		skip("create", "or", "replace", "table"):
+		return
+	case skip("drop", "table"), skip("truncate", "table"), skip("truncate"):
 		skip("if", "exists")
+	case skip("create", "or", "replace", "table"):
+		creates = true
+	case skip("create", "table"): // With IF NOT EXISTS, no name follows, and nothing is noted.
+		empties = false
+		creates = true
 	default:
-		return nil
+		return
 	}
 	for {
 		in := database
@@ -126,13 +143,37 @@ func (ts *truncationSearch) emptiedBy(statement, database string) (tables []stri
 			tokens = tokens[2:]
 		}
 		for _, name := range ts.followed {
-			if isSame(in, ts.database) && isSame(tokens[0].Text, name) {
-				tables = append(tables, name)
+			if !isSame(in, ts.database) || !isSame(tokens[0].Text, name) {
+				continue
+			}
+			ts.hasCreated = ts.hasCreated || creates
+			if empties {
+				ts.emptied[name] = true
 			}
 		}
 		tokens = tokens[1:]
 		if !skip(",") {
-			return tables
+			return
 		}
 	}
+}
+
+// awaitLoad waits for the end of the [loadPause].
+func (f *feedState) awaitLoad(ctx context.Context) error {
+	for s := f.last(); s != nil && time.Now().Before(s.loadedBy); s = f.last() {
+		if !backoff.Sleep(ctx, time.Until(s.loadedBy)) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// mayShowLoad reports whether a snapshot could find a table that a dump has yet to fill. After a
+// migration, only the next stream's search can rule that out.
+func (f *feedState) mayShowLoad() bool {
+	s := f.last()
+	if s == nil {
+		return false
+	}
+	return time.Now().Before(s.loadedBy) || errors.Is(context.Cause(s.life), feed.ErrAltered)
 }

@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -11,13 +13,17 @@ func TestStatementsThatEmptyTables(t *testing.T) {
 		server:   &server{variables: map[string]string{"lower_case_table_names": "0"}},
 		database: "shop", followed: []string{"chats", "a`b"},
 	}
+	// A plus stands for the creation of a followed table.
 	for _, c := range []struct{ in, statement, want string }{
 		{"shop", "TRUNCATE chats", "chats"},
 		{"shop", "/* seed */ truncate table `chats`", "chats"},
 		{"other", "TRUNCATE shop . chats", "chats"},
 		{"shop", "DROP TABLE IF EXISTS `x`,`a``b`,`shop`.`chats` /* by server */", "a`b chats"},
-		{"shop", "CREATE OR REPLACE TABLE chats (id int)", "chats"},
-		{"", "DROP DATABASE IF EXISTS `shop`", "chats a`b"},
+		{"shop", "CREATE OR REPLACE TABLE chats (id int)", "chats +"},
+		{"shop", "CREATE TABLE `chats` (id int, b int)", "+"},
+		{"shop", "CREATE TABLE IF NOT EXISTS chats (id int)", ""},
+		{"shop", "CREATE TABLE copy LIKE chats", ""},
+		{"", "DROP DATABASE IF EXISTS `shop`", "a`b chats"},
 		{"shop", "DROP DATABASE other", ""},
 		{"other", "TRUNCATE chats", ""},
 		{"shop", "TRUNCATE other.chats", ""},
@@ -28,7 +34,14 @@ func TestStatementsThatEmptyTables(t *testing.T) {
 		{"shop", "DROP TABLE x,", ""},
 		{"shop", "TRUNCATE", ""},
 	} {
-		if got := strings.Join(search.emptiedBy(c.statement, c.in), " "); got != c.want {
+		search.emptied = map[string]bool{}
+		search.hasCreated = false
+		search.noteStatement(c.statement, c.in)
+		found := slices.Sorted(maps.Keys(search.emptied))
+		if search.hasCreated {
+			found = append(found, "+")
+		}
+		if got := strings.Join(found, " "); got != c.want {
 			t.Errorf("%s in %q: got %q, want %q", c.statement, c.in, got, c.want)
 		}
 	}

@@ -1,8 +1,11 @@
 package mysql_test
 
 import (
+	"context"
 	"database/sql"
+	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -95,6 +98,35 @@ func TestFeedNoticesADumpThatIsNotLogged(t *testing.T) {
 	m.expect(1)
 	load("DO 0")
 	m.expect(0)
+}
+
+// A dump creates a table, and only then locks and fills it.
+func TestATableThatWasJustCreatedAgainIsNotUsed(t *testing.T) {
+	t.Parallel()
+	const one = "CREATE TABLE one (id int PRIMARY KEY, n int);"
+	db, adapter := newSchema(t, listTables)
+	read, write := reading(t, adapter, "one"), writing(t, adapter, "one")
+	reading(t, adapter, "list")
+	feedtest.NewRecorder().Start(t, adapter)
+	began := time.Now()
+	// The first statement ends the stream, so that only the search finds the others.
+	run(t, db.SQL, "ALTER TABLE list ENABLE KEYS; DROP TABLE one;"+one)
+	var users sync.WaitGroup
+	use := func(name string, work func(context.Context) error) {
+		users.Go(func() {
+			err := work(t.Context())
+			for errors.Is(err, feed.ErrAltered) {
+				err = work(t.Context())
+			}
+			if err != nil || time.Since(began) < mysql.LoadPause {
+				t.Errorf("the %s has ended after %s with %v", name, time.Since(began), err)
+			}
+		})
+	}
+	use("read", read)
+	must(t, adapter.Probe(t.Context()))
+	use("write", write)
+	users.Wait()
 }
 
 func TestRowsAreNotDecodedByAnOutdatedDescription(t *testing.T) {

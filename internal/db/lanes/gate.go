@@ -114,7 +114,7 @@ func (g *Gate) Enter(ctx context.Context, use Use, work Work) (Place, error) {
 		return g.enterNow(use)
 	case work.Repeat == NeverButLater:
 		return g.await(ctx, &waiter{use: use}, Patient)
-	case work.Setback.Cause == Slow:
+	case work.Repeat == Irreversible, work.Setback.Cause == Slow:
 		return g.await(ctx, &waiter{use: use}, Long)
 	case work.Setback.MayBeBlocked():
 		return g.enterBlocked(ctx, use, work.Setback.Count)

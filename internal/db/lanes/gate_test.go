@@ -52,6 +52,20 @@ func TestLanesOfABudget(t *testing.T) {
 	}
 }
 
+func TestIrreversibleWritesLeaveTheLastConnection(t *testing.T) {
+	share := connbudget.Database{Reads: 8, Writes: 8, Together: 16}
+	g := lanes.New(connbudget.Lanes{Database: share, Patient: 4})
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for range 10 {
+		_, _ = g.Enter(ended, lanes.Write, lanes.Work{Repeat: lanes.Irreversible})
+	}
+	inUse := g.Stats()[lanes.Write].InUse
+	if got, _ := admit(g, "wr"); inUse != 7 || got != "BL" {
+		t.Errorf("%d writes run, and a further write and a read get %s; want 7 and BL", inUse, got)
+	}
+}
+
 func TestBlockedWorkTriesAgainWhileSlowWorkWaitsForItsLane(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := lanes.New(connbudget.Divide(8, 0, 0).Lanes(false))

@@ -20,6 +20,9 @@ const (
 	// NeverButLater is for background work that cannot be repeated. It waits for the lane
 	// [Patient].
 	NeverButLater
+	// Irreversible is for a write that a rollback may not undo. It is never interrupted, and waits
+	// for the lane [Long], so that the last connection stays free.
+	Irreversible
 )
 
 // Work describes a read or a write to the database. The zero value is never interrupted.

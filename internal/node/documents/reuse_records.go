@@ -11,17 +11,22 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlitelog"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/keyreuse"
 	"github.com/tidewire/tidewire/internal/node/keyreuse/owntable"
 	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/stream"
 )
 
-// leftovers implements [keyreuse.DatabaseKeeper]. Edits outlive their row only on SQLite, where
-// foreign keys may be off.
+// leftovers implements [keyreuse.DatabaseKeeper]. Edits outlive their row where foreign keys are
+// off, which on PostgreSQL takes a DROP TABLE.
 type leftovers struct{ service *Service }
 
 const recordColumns = "document text NOT NULL PRIMARY KEY, version bigint NOT NULL, at bigint NOT NULL, record text NOT NULL"
+
+// binaryRecordColumns are for MySQL, whose collations would take two documents for one.
+const binaryRecordColumns = `document varbinary(3072) PRIMARY KEY, version bigint NOT NULL,
+	at bigint NOT NULL, record mediumblob NOT NULL`
 
 func (k leftovers) onSQLite() bool { return k.service.cfg.Database.Engine() == row.SQLite }
 
@@ -80,20 +85,33 @@ func (k leftovers) editsAt(ctx context.Context, at keyreuse.Place) (*rowEdits, e
 }
 
 func (k leftovers) find(ctx context.Context, at keyreuse.Place) (keyreuse.Retained, error) {
-	if !k.onSQLite() {
-		return keyreuse.Retained{}, nil
-	}
 	e, err := k.editsAt(ctx, at)
 	if e == nil {
 		return keyreuse.Retained{}, err
 	}
-	found, err := k.service.read(ctx, e.selectAny(e.Updates.Name, e.compared[:len(e.key)], e.key))
-	return keyreuse.Retained{Exists: len(found) > 0}, err
+	edits, rows := k.service.tables.truncatedAt(e.Updates), k.service.tables.truncatedAt(e.Entity)
+	if e.Updates.Engine == row.MySQL && rows != "" && edits >= rows { // They were emptied together.
+		return keyreuse.Retained{}, nil
+	}
+	found, err := k.service.read(ctx, e.selectOutlived())
+	return keyreuse.Retained{Exists: len(found) > 0, MayBeRestored: edits != ""}, err
+}
+
+// selectOutlived selects one of the edits that may be those of an earlier row. On PostgreSQL, such
+// edits are older than the row's table.
+func (e *rowEdits) selectOutlived() feed.Select {
+	q := e.selectAny(e.Updates.Name, e.compared[:len(e.key)], e.key)
+	if e.Updates.Engine == row.PostgreSQL {
+		table := sqltext.Literal(sqltext.QuoteTable(e.Entity.Name))
+		q.SQL = strings.TrimSuffix(q.SQL, " LIMIT 1") + ` AND age(xmin) >
+			(SELECT age(t.xmin) FROM pg_type t WHERE typrelid = to_regclass(` + table + ")) LIMIT 1"
+	}
+	return q
 }
 
 func (k leftovers) Age(ctx context.Context, at keyreuse.Place) (age sqlitelog.Age, _ error) {
 	e, err := k.editsAt(ctx, at)
-	if e == nil {
+	if e == nil || !k.onSQLite() {
 		return sqlitelog.Unknown, err
 	}
 	children := sqlitelog.Children{Table: e.Updates, Operands: e.ReferenceOperands(), Parent: e.Entity, Key: e.key}
@@ -188,7 +206,16 @@ func (k leftovers) Save(ctx context.Context, at keyreuse.Place, offset uint64, r
 	upsert := "INSERT INTO " + table.Name + ` AS kept VALUES ($1, $2, $3, $4)
 		ON CONFLICT (document) DO UPDATE SET version = excluded.version, at = excluded.at, record = excluded.record
 		WHERE kept.version + 1 = excluded.version`
-	saved, err := table.Write(ctx, recordColumns, upsert, e.id(), fmt.Sprint(offset+1), fmt.Sprint(time.Now().UnixMicro()), string(record))
+	columns := recordColumns
+	if e.Updates.Engine == row.MySQL {
+		columns = binaryRecordColumns
+		upsert = "UPDATE " + table.Name + ` SET version = $2, at = $3, record = $4
+			WHERE document = $1 AND version + 1 = $2`
+		if offset == 0 {
+			upsert = "INSERT IGNORE INTO " + table.Name + " VALUES ($1, $2, $3, $4)"
+		}
+	}
+	saved, err := table.Write(ctx, columns, upsert, e.id(), fmt.Sprint(offset+1), fmt.Sprint(time.Now().UnixMicro()), string(record))
 	if err == nil && saved == 0 {
 		return stream.ErrMoved
 	}

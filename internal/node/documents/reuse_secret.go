@@ -117,7 +117,11 @@ func (m *markSecret) create(ctx context.Context, table owntable.Table, text stri
 		if err := table.Create(ctx, tx, "id integer PRIMARY KEY, secret text NOT NULL"); err != nil {
 			return err
 		}
-		_, err := tx.Run(ctx, "INSERT INTO "+table.Name+" VALUES (1, $1) ON CONFLICT DO NOTHING", []any{text})
+		insert := "INSERT INTO " + table.Name + " VALUES (1, $1) ON CONFLICT DO NOTHING"
+		if m.service.cfg.Database.Engine() == row.MySQL {
+			insert = "INSERT IGNORE INTO " + table.Name + " VALUES (1, $1)"
+		}
+		_, err := tx.Run(ctx, insert, []any{text})
 		return err
 	})
 }

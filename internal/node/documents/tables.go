@@ -13,8 +13,16 @@ import (
 
 // tables finds the open documents by the rows that the feed delivers.
 type tables struct {
-	mu     sync.Mutex            // guards byName, all that it holds, and the fields of documents that say so
+	mu     sync.Mutex            // guards below, all that it holds, and the fields of documents that say so
 	byName map[row.Name][]*table // one for each [target]
+	// truncated has the position of the last truncation of each table.
+	truncated map[row.Name]feed.Position
+}
+
+func (ts *tables) truncatedAt(t *row.Table) feed.Position {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return ts.truncated[t.Name]
 }
 
 // table is a table of updates that has open documents.
@@ -193,6 +201,9 @@ func (t tap) Commit(tx *feed.Tx) {
 		name := change.Table.Identity()
 		if change.Op != feed.Delete && queues != nil && slices.Contains(*queues, name) {
 			t.inserted.Store(true)
+		}
+		if change.Op == feed.Truncate {
+			t.tables.truncated[name] = tx.Position
 		}
 		for _, table := range t.tables.byName[name] {
 			table.routeLocked(tx, change, shrunk)

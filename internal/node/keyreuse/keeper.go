@@ -65,7 +65,7 @@ func (k *Keeper) mayHaveData(ctx context.Context, at Place) (bool, error) {
 		return true, nil
 	}
 	found, err := k.Find(ctx, at)
-	return found.Exists, err
+	return found.Exists && !found.MayBeRestored, err
 }
 
 // eachListedRecord visits the wanted records in the store, or none if that cannot be searched.
@@ -118,6 +118,9 @@ type Place struct {
 // Retained describes data that can outlive its row.
 type Retained struct {
 	Exists bool
+	// MayBeRestored means that the table with the data has been emptied. What has no record is then
+	// from a dump or a seed, and counts as that of the row which comes with it.
+	MayBeRestored bool
 	// Since is when its oldest part was written, by the store's clock. It is zero for data in the
 	// database.
 	Since time.Time

@@ -27,9 +27,6 @@ type Marks struct {
 
 // Marks reads the row of a hold. It asks for the secret only if the row has marks.
 func (l *Ledger) Marks(ctx context.Context, h *rowguard.Hold, getSecret func(context.Context) (string, error)) (Marks, error) {
-	if l.opts.Keepers[h.Rule().Kind] == nil {
-		return Marks{}, nil
-	}
 	rule := h.Rule()
 	audience, err := l.audienceOf(ctx, rule.Entity)
 	if err != nil {

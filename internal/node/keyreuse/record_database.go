@@ -43,7 +43,7 @@ func (l *Ledger) noteRefusal(err error) bool {
 	if !errors.Is(err, owntable.ErrNotCreated) {
 		return false
 	}
-	l.log.Warn("the records of documents are only in the store of streams, so copies may be refused after a restore; let the role create tables in tidewire_meta", err.Error())
+	l.log.Warn("the records of documents are only in the store of streams, so copies may be refused after a restore; let the role create the table", err.Error())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refusedAt = time.Now()

@@ -14,7 +14,10 @@ const maxUnrecorded = 10_000
 // than its row guard, so a deletion looks for that.
 func (r *revision) eventsWithoutRecord(ctx context.Context) ([]rowEvent, error) {
 	hasData := false
-	if hasDeletionSince(r.events, r.emptyAt) {
+	// The foreign key of a database server deletes edits with their row, except in a truncation.
+	mayOutlive := r.keeper.Database == nil || r.onSQLite() ||
+		slices.ContainsFunc(r.events, rowEvent.isTruncation)
+	if mayOutlive && hasDeletionSince(r.events, r.emptyAt) {
 		var err error
 		hasData, err = r.keeper.mayHaveData(ctx, r.place())
 		if err != nil {

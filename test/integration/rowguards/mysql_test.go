@@ -207,6 +207,74 @@ func TestMySQLWithholdsTheDataOfATruncatedTable(t *testing.T) {
 	}
 }
 
+func TestMySQLWithholdsTheDocumentsOfATruncatedTable(t *testing.T) {
+	t.Parallel()
+	const (
+		edits = `CREATE TABLE edits (id integer AUTO_INCREMENT PRIMARY KEY, page integer NOT NULL,
+			data longblob, FOREIGN KEY (page) REFERENCES chats (id) ON DELETE CASCADE);`
+		ofAnn = "INSERT INTO chats VALUES (7, 'ann');"
+		ofBob = "INSERT INTO chats VALUES (7, 'bob');"
+	)
+	for name, c := range map[string]struct {
+		isUnopened bool
+		// The node follows each step before the next is sent.
+		steps        []string
+		reader, want string
+	}{
+		"truncated":      {false, []string{"TRUNCATE chats;" + ofBob}, "bob", "deleted row"},
+		"created again":  {false, []string{"DROP TABLE chats;" + chats + ofBob}, "bob", "deleted row"},
+		"deleted":        {false, []string{"DELETE FROM chats;" + ofBob}, "bob", "deleted row"},
+		"never opened":   {true, []string{"TRUNCATE chats;" + ofBob}, "bob", "deleted row"},
+		"the same owner": {false, []string{"TRUNCATE chats;" + ofAnn}, "ann", "secret"},
+		"both emptied": {
+			false, []string{"TRUNCATE chats; TRUNCATE edits;" + ofBob + freshEdit}, "bob", "fresh",
+		},
+		"edits emptied earlier": {
+			false,
+			[]string{"TRUNCATE edits;" + secretEdit, "TRUNCATE chats;" + ofBob},
+			"bob", "deleted row",
+		},
+		"restored, edits first": {
+			true, []string{"TRUNCATE edits;" + secretEdit, "TRUNCATE chats;" + ofAnn}, "ann", "secret",
+		},
+		"restored, edits last": {
+			true, []string{"TRUNCATE chats;" + ofAnn, "TRUNCATE edits;" + secretEdit}, "ann", "secret",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := openMySQL(t)
+			db.Exec(chats + edits + ofAnn + secretEdit)
+			n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) {
+				check(t, n.Entity(tidewire.Entity{Name: "chat", From: "chats", Visible: "user_id = $actor.id"}),
+					n.Document("page.{id}", tidewire.DocumentOptions{
+						Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "chat"}, Updates: "edits",
+					}))
+			})
+			n.request("GET", "/v1/documents/page.8", backendKey, "") // The tables are followed then.
+			check(t, n.feed.Probe(t.Context()))
+			if !c.isUnopened {
+				n.wantDocument("ann", http.StatusOK, "secret")
+				awaitRowIn(t, db, "_tidewire_generations")
+			}
+			for _, step := range c.steps {
+				db.Exec("SET foreign_key_checks = 0;" + strings.TrimSuffix(step, ";") +
+					"; SET foreign_key_checks = 1")
+				check(t, n.feed.Probe(t.Context()))
+			}
+			var text string
+			testenv.Eventually(t, "the document is served or refused", func() bool {
+				var status int
+				path := `/v1/documents/page.7?actor={"id":"` + c.reader + `"}`
+				status, text = n.request("GET", path, backendKey, "")
+				return status < http.StatusInternalServerError
+			})
+			if !strings.Contains(text, c.want) {
+				t.Errorf("%s gets %q, want %q", c.reader, text, c.want)
+			}
+		})
+	}
+}
+
 // The rows are equal, so only their members tell them apart. Those are too many to be listed.
 func TestMySQLComparesTheMembersOfAReseededRow(t *testing.T) {
 	t.Parallel()

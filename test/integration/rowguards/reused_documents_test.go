@@ -15,6 +15,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	tidewire "github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
@@ -170,4 +171,33 @@ func TestCleanedDocumentStaysOpenBehindALock(t *testing.T) {
 	must(locking.Exec(freshEdit))
 	check(t, locking.Commit())
 	n.wantDocument("eve", http.StatusOK, "fresh")
+}
+
+// The foreign key goes with its table, and the new row lets it be added again.
+func TestEditsOfADroppedTableAreNotOpened(t *testing.T) {
+	t.Parallel()
+	const table = `CREATE TABLE notes (id serial PRIMARY KEY, owner text,
+		created_at timestamptz NOT NULL DEFAULT now());`
+	db := openPostgres(t)
+	db.Exec(table + "INSERT INTO notes VALUES (7, 'ann');" +
+		strings.Replace(cascadingEdits, "projects", "notes", 1) + ";" + secretOnPostgres)
+	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) {
+		check(t, n.Entity(tidewire.Entity{Name: "note", From: "notes", Visible: "owner = $actor.id"}),
+			n.Document("page.{id}", tidewire.DocumentOptions{
+				Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "note"}, Updates: "edits",
+			}))
+	})
+	n.wantDocument("ann", http.StatusOK, "secret")
+	db.Exec("DROP TABLE notes CASCADE;" + table)
+	db.Exec(`INSERT INTO notes VALUES (7, 'eve');
+		ALTER TABLE edits ADD FOREIGN KEY (page) REFERENCES notes ON DELETE CASCADE`)
+	var status int
+	var text string
+	testenv.Eventually(t, "the document is served or refused", func() bool {
+		status, text = n.request("GET", `/v1/documents/page.7?actor={"id":"eve"}`, backendKey, "")
+		return status < http.StatusInternalServerError
+	})
+	if !strings.Contains(text, "deleted row") {
+		t.Errorf("eve gets %d %q", status, text)
+	}
 }

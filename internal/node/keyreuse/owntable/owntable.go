@@ -30,6 +30,13 @@ func For(db feed.Database, purpose string) Table {
 	if db.Engine() == row.SQLite {
 		return Table{db: db, Name: "_" + name, readable: "SELECT name FROM sqlite_schema WHERE name = '_" + name + "'"}
 	}
+	if db.Engine() == row.MySQL {
+		return Table{
+			db: db, Name: "_" + name,
+			readable: `SELECT table_name FROM information_schema.tables
+				WHERE table_schema = database() AND table_name = '_` + name + "'",
+		}
+	}
 	return Table{
 		db: db, Name: "tidewire_meta." + name,
 		readable: `SELECT relname::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
@@ -41,7 +48,15 @@ func For(db feed.Database, purpose string) Table {
 // Create creates the table unless it exists.
 func (t Table) Create(ctx context.Context, tx write.Tx, columns string) error {
 	sql := "CREATE TABLE IF NOT EXISTS " + t.Name + " (" + columns + ")"
-	if t.db.Engine() != row.SQLite {
+	if t.db.Engine() == row.MySQL {
+		// Even IF NOT EXISTS needs the right to create, commits, and goes to the binary log.
+		found, err := tx.Select(ctx, feed.Select{Table: t.result(row.Text), SQL: t.readable})
+		if len(found) > 0 || err != nil {
+			return err
+		}
+		sql += " ENGINE = InnoDB ROW_FORMAT = DYNAMIC"
+	}
+	if t.db.Engine() == row.PostgreSQL {
 		// IF NOT EXISTS alone needs the right to create even what exists.
 		sql = `DO $$ BEGIN
 			IF to_regnamespace('tidewire_meta') IS NULL THEN CREATE SCHEMA tidewire_meta; END IF;
@@ -52,7 +67,7 @@ func (t Table) Create(ctx context.Context, tx write.Tx, columns string) error {
 	return err
 }
 
-// ErrNotCreated means that PostgreSQL answers, but does not let the role create or read the table.
+// ErrNotCreated means that the server answers, but does not let the role create or read the table.
 var ErrNotCreated = errors.New("the table could not be created")
 
 // Write creates the table if necessary, and returns the number of rows that a statement changes.
