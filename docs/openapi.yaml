@@ -298,6 +298,47 @@ paths:
                 properties:
                   results: {type: array, items: {$ref: "#/components/schemas/Published"}}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/tickets:
+    post:
+      summary: Get a ticket for the statements that a live endpoint has run
+      description: The body has at most 1 MiB. spec/endpoints.md has the protocol.
+      operationId: issueTicket
+      security: [{key: []}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [age_ms]
+              additionalProperties: false
+              properties:
+                age_ms:
+                  type: number
+                  minimum: 0
+                  description: The time since the endpoint's request began, plus the timeout of this one.
+                statements:
+                  type: array
+                  items:
+                    type: object
+                    required: [sql]
+                    additionalProperties: false
+                    properties:
+                      sql: {type: string}
+                      params: {type: array, items: {}}
+      responses:
+        "200":
+          description: The ticket for the response's header Tidewire-Ticket.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ticket, whole, timed]
+                properties:
+                  ticket: {type: string, maxLength: 2000}
+                  whole: {type: array, items: {type: string}, description: The tables that are followed without a key.}
+                  timed: {type: array, items: {type: string}, description: What is followed by a timer.}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/channels/{channel}/presence:
     get:
       summary: The roster of a channel

@@ -73,8 +73,8 @@ type Command struct {
 	// Spare says that the client keeps a live query without showing it. The server ends such a
 	// subscription before it refuses another.
 	Spare bool `json:"spare"`
-	// Ticket subscribes to the next change of what an endpoint has read: see [TypeChanged]. After is
-	// the last [Reply.ChangedAt] that the client had received when it called the endpoint.
+	// Ticket subscribes to the next change of what an endpoint has read: see [TypeChanged]. After
+	// is the last [Reply.ChangedAt] that the client had received when it called the endpoint.
 	Ticket string `json:"ticket"`
 	After  string `json:"after"`
 }

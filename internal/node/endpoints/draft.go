@@ -121,6 +121,16 @@ func (d *draft) addWatch(w analysis.Watch) {
 	}
 }
 
+// seal returns the ticket, which it shrinks until it fits. head has the times of the request.
+func (d *draft) seal(s *sealer, head ticket, backendKey string) string {
+	for {
+		if sealed, fits := s.seal(d.ticket(head), backendKey); fits {
+			return sealed
+		}
+		d.shrink()
+	}
+}
+
 // ticket completes one that has its issuer and the times of its request.
 func (d *draft) ticket(t ticket) *ticket {
 	read := map[row.Name]bool{}
@@ -147,8 +157,8 @@ func (d *draft) ticket(t ticket) *ticket {
 	return &t
 }
 
-// shrink makes the next ticket smaller. The longest list first gets short hashes, and then its table
-// is followed whole. If even the names of the tables are too long, only the timer remains.
+// shrink makes the next ticket smaller. The longest list first gets short hashes, and then its
+// table is followed whole. If even the names of the tables are too long, only the timer remains.
 func (d *draft) shrink() {
 	if len(d.watches) == 0 {
 		clear(d.whole)

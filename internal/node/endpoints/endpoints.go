@@ -3,8 +3,8 @@
 //
 // The backend posts the statements of a request, and gets a ticket for its response. The ticket
 // names paths through the tables, and hashes of values on each: see package analysis. The page
-// subscribes with the ticket, on any node, and gets one signal. No node stores anything for a ticket
-// before that, and none runs the application's SQL.
+// subscribes with the ticket, on any node, and gets one signal. No node stores anything for a
+// ticket before that, and none runs the application's SQL.
 //
 // # No change is missed
 //

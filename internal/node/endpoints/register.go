@@ -67,11 +67,7 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	age := time.Duration(min(*in.AgeMs*float64(time.Millisecond), float64(fullLife)))
 	head := s.clock.ticket(age + time.Since(received))
 	key, _ := auth.Token(r)
-	sealed, fits := s.sealer.seal(d.ticket(head), key)
-	for !fits {
-		d.shrink()
-		sealed, fits = s.sealer.seal(d.ticket(head), key)
-	}
+	sealed := d.seal(s.sealer, head, key)
 	rest.Answer(w, response{
 		Ticket: sealed,
 		Whole:  s.report(slices.Collect(maps.Values(d.whole))),

@@ -43,8 +43,8 @@ type subscription struct {
 	ownWrites      map[row.Name]ownWrite
 }
 
-// Key implements [source.Source]. Each sid is a subscription of its own, since the tabs that share a
-// connection may hold the same ticket.
+// Key implements [source.Source]. Each sid is a subscription of its own, since the tabs that share
+// a connection may hold the same ticket.
 func (s *Service) Key(c wire.Command) (string, bool) {
 	if c.Type != wire.TypeSubscribe || c.Ticket == "" {
 		return "", false
@@ -73,8 +73,9 @@ func (sub *subscription) Begin(c wire.Command) error {
 	t := s.sealer.open(c.Ticket)
 	s.clock.adopt(&t)
 	sub.since = t.began
-	// The response has all changes up to a signal that the page had before it fetched, including the
-	// one that caused the refetch. That is not so if the ticket is older, as a cached one may be.
+	// The response has all changes up to a signal that the page had before it fetched, including
+	// the one that caused the refetch. That is not so if the ticket is older, as a cached one may
+	// be.
 	if signalled, ok := s.clock.parse(c.After); ok && signalled < t.issued {
 		sub.since = max(t.began, signalled+1)
 	}

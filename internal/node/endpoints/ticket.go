@@ -16,8 +16,8 @@ type ticket struct {
 	began, issued, expires instant
 	issuedUnix             int64 // in microseconds
 	watches                []watch
-	// ownWrites has what the request itself has written to the tables that it reads. A refetch writes
-	// the same again, so such changes would cause a loop.
+	// ownWrites has what the request itself has written to the tables that it reads. A refetch
+	// writes the same again, so such changes would cause a loop.
 	ownWrites map[row.Name]ownWrite
 }
 

@@ -85,8 +85,8 @@ type Client interface {
 	// End ends one that the client was told to have. The client gets "unsubscribed" with the
 	// reason, and with a delay asks again.
 	End(s Subscription, why error)
-	// Finish ends one that has done its job, with a last message. It is called in the subscription's
-	// lane.
+	// Finish ends one that has done its job, with a last message. It is called in the
+	// subscription's lane.
 	Finish(s Subscription, last dialect.Said)
 }
 

@@ -45,7 +45,7 @@ type site struct {
 }
 
 // start runs a node whose limits never delay a test.
-func start(t *testing.T, db *app.Database, open app.OpenOptions, change ...func(*tidewire.Options)) *site {
+func start(t *testing.T, db *app.Database, open app.OpenOptions) *site {
 	t.Helper()
 	db.Exec("CREATE TABLE IF NOT EXISTS marks (id integer PRIMARY KEY, n integer)")
 	if len(db.Rows("SELECT 1 FROM marks")) == 0 {
@@ -58,10 +58,13 @@ func start(t *testing.T, db *app.Database, open app.OpenOptions, change ...func(
 		}),
 		Limits: tidewire.Limits{SignalsPerSecond: 1e6, FramesPerSecond: 1e6, FrameBurst: 1000},
 	}
-	for _, f := range change {
-		f(&opts)
-	}
-	return &site{Server: app.Start(t, opts), t: t, db: db}
+	s := &site{Server: app.Start(t, opts), t: t, db: db}
+	// The start of the feed would signal the tickets that are issued before it.
+	testenv.Eventually(t, "the feed", func() bool {
+		status, _ := s.request(http.MethodGet, "/readyz", nil)
+		return status == http.StatusOK
+	})
+	return s
 }
 
 var mark = regexp.MustCompile(`\?`)
@@ -97,13 +100,18 @@ type issued struct {
 }
 
 // issue returns the ticket of a request that begins now.
-func (s *site) issue(statements ...statement) (answer issued) {
+func (s *site) issue(statements ...statement) issued {
+	s.t.Helper()
+	return s.issueAged(0, statements...)
+}
+
+func (s *site) issueAged(ms int, statements ...statement) (answer issued) {
 	s.t.Helper()
 	var natives []statement
 	for _, st := range statements {
 		natives = append(natives, s.native(st))
 	}
-	body, err := json.Marshal(map[string]any{"age_ms": 0, "statements": natives})
+	body, err := json.Marshal(map[string]any{"age_ms": ms, "statements": natives})
 	check(s.t, err)
 	status, data := s.request(http.MethodPost, "/v1/tickets", body)
 	if status != http.StatusOK {

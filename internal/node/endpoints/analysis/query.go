@@ -172,7 +172,8 @@ func (a *analyzer) block(c clauses, outer *scope, within *context) *block {
 	a.from(c[fromClause], b)
 	b.context.add(a.condition(c[whereClause], b, b.context))
 
-	// The other clauses are evaluated for the rows that meet the conditions, or for an invented one.
+	// The other clauses are evaluated for the rows that meet the conditions, or for an invented
+	// one.
 	results := &context{outer: b.context}
 	a.scan(list, b, results)
 	for _, clause := range c[groupClause:] {
