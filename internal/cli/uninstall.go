@@ -27,7 +27,8 @@ type uninstallCmd struct {
 func (c *uninstallCmd) Run(ctx context.Context, p *program) (err error) {
 	cfg := config.Defaults()
 	if c.File == "" || c.Config != "" {
-		if cfg, _, err = p.loader(c.Config).Load(); err != nil {
+		cfg, _, err = p.loader(c.Config).Load()
+		if err != nil {
 			return err
 		}
 	}

@@ -89,7 +89,9 @@ func (h *holders) image(r row.Row, key row.Value, p *row.Projection) *window.Ima
 			if !slices.Equal(img.Row, r) {
 				continue
 			}
-			if r, key = img.Row, img.Key; img.Projection == p {
+			r = img.Row
+			key = img.Key
+			if img.Projection == p {
 				return img
 			}
 		}

@@ -107,7 +107,8 @@ func (rd *reading) add(img *window.Image) {
 	case !visible:
 		return
 	}
-	if rd.bytes += img.Size; rd.bytes > most {
+	rd.bytes += img.Size
+	if rd.bytes > most {
 		rd.exceedBytes()
 		return
 	}

@@ -128,7 +128,8 @@ func (q *Query) bind(in Input) (*Bound, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b.where, err = values.bind(q.where); err != nil {
+	b.where, err = values.bind(q.where)
+	if err != nil {
 		return nil, err
 	}
 	if err := values.checkTerms(q.terms); err != nil {
@@ -168,7 +169,8 @@ func (in values) bind(n *node) (b *bound, err error) {
 		return b, nil
 	}
 	if n.col2 < 0 {
-		if b.value, err = in.resolve(n.arg); err != nil {
+		b.value, err = in.resolve(n.arg)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -206,7 +208,8 @@ func (in values) bind(n *node) (b *bound, err error) {
 			break
 		}
 		b.like = &likeTest{}
-		if b.like.Pattern, err = like.Compile(b.value.Text(), n.escape, n.fold); err != nil {
+		b.like.Pattern, err = like.Compile(b.value.Text(), n.escape, n.fold)
+		if err != nil {
 			return nil, fmt.Errorf("%w: parameter %s: %w", ErrInput, n.arg.param, err)
 		}
 		b.like.Cut = n.dynamic
@@ -276,7 +279,8 @@ func (b *bound) eval(r row.Row) Truth {
 	case opAnd:
 		out := True
 		for _, k := range b.kids {
-			if out = min(out, k.eval(r)); out == False {
+			out = min(out, k.eval(r))
+			if out == False {
 				break
 			}
 		}
@@ -284,7 +288,8 @@ func (b *bound) eval(r row.Row) Truth {
 	case opOr:
 		out := False
 		for _, k := range b.kids {
-			if out = max(out, k.eval(r)); out == True {
+			out = max(out, k.eval(r))
+			if out == True {
 				break
 			}
 		}
@@ -325,7 +330,8 @@ func (b *bound) eval(r row.Row) Truth {
 	}
 	other := &b.value
 	if b.col2 >= 0 {
-		if other = &r[b.col2]; other.IsNull() {
+		other = &r[b.col2]
+		if other.IsNull() {
 			switch b.op {
 			case opDistinct:
 				return True

@@ -30,7 +30,8 @@ func Propose(ctx context.Context, cfg config.Config, o Options, progress io.Writ
 		return nil, err
 	}
 	if !o.Preview {
-		if o.Plans, err = planPolicies(ctx, db, found, o.RowSecurity); err != nil {
+		o.Plans, err = planPolicies(ctx, db, found, o.RowSecurity)
+		if err != nil {
 			return nil, err
 		}
 	}

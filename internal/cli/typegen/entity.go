@@ -68,11 +68,13 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 			continue
 		}
 		m.Write.Restrict(shown.Shown)
-		if t.returning[m.Name], err = m.Write.ReturningColumns(ctx, shown); err != nil {
+		t.returning[m.Name], err = m.Write.ReturningColumns(ctx, shown)
+		if err != nil {
 			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
 		}
 		// Inspect leaves out the secret columns that Returning has found.
-		if t.writes[m.Name], err = m.Write.Inspect(ctx); err != nil {
+		t.writes[m.Name], err = m.Write.Inspect(ctx)
+		if err != nil {
 			return nil, fmt.Errorf("mutation %q: %w", m.Name, err)
 		}
 		steps := stepsOf(m, t.writes[m.Name])
@@ -400,7 +402,8 @@ func offlineShape(q *query.Query, c config.Query) (live.Shape, bool) {
 	}
 	params := map[string]any{}
 	for _, p := range q.InputParams() {
-		if params[p.Name] = nil; q.Definition.Input[p.Name].Default != nil {
+		params[p.Name] = nil
+		if q.Definition.Input[p.Name].Default != nil {
 			return live.Shape{}, false
 		}
 	}

@@ -185,7 +185,8 @@ func (w *Window) Get(key row.Value) *Image {
 // find returns the row with a key and its slot. img is nil if there is none.
 func (w *Window) find(key row.Value) (img *Image, at int) {
 	if w.byKey != nil {
-		if img = w.byKey[key]; img == nil {
+		img = w.byKey[key]
+		if img == nil {
 			return nil, 0
 		}
 		if w.Query.Order != nil {
