@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -65,20 +64,15 @@ type Sample struct {
 	IsFull bool
 }
 
-var (
-	fraction     = regexp.MustCompile(`:\d\d\.(\d+)`)
-	paddedSecond = regexp.MustCompile(`:\d\d\.0+$`)
-)
-
 // FractionDigits returns the length of a stored text's fraction of a second.
-func FractionDigits(v row.Value) int {
-	if v.Kind() != row.Text {
-		return 0
+func FractionDigits(v row.Value) int { return len(fractionOf(v)) }
+
+func fractionOf(v row.Value) string {
+	if v.Kind() != row.Text || strings.IndexByte(v.Text(), '.') != len(time.DateTime) {
+		return ""
 	}
-	if m := fraction.FindStringSubmatch(v.Text()); m != nil {
-		return len(m[1])
-	}
-	return 0
+	rest := v.Text()[len(time.DateTime)+1:]
+	return rest[:len(rest)-len(strings.TrimLeft(rest, "0123456789"))]
 }
 
 // JSON returns a time in the sampled form. A text gets more digits if the time needs them: Rails
@@ -124,36 +118,46 @@ func (s Sample) unit() time.Duration { return time.Second / time.Duration(math.P
 //
 // It is the commonest format among the rows with the highest keys. If those have only NULL, as in
 // deleted_at, the other columns of the type DATETIME decide for a column of that type.
-func Stored(ctx context.Context, tx Selector, t *row.Table, column int) (found Sample, _ error) {
-	sample := &row.Table{Name: t.Name, Engine: t.Engine}
-	var names, order []string
-	for _, c := range append([]row.Column{t.Columns[column]}, t.Columns...) {
-		if len(names) == 0 || isDateTime(c) && isDateTime(t.Columns[column]) {
-			names = append(names, sqltext.Quote(c.Name))
-			sample.Columns = append(sample.Columns, row.Column{Name: c.Name, Type: row.Type{Engine: t.Engine, Kind: row.Dynamic}})
+func Stored(ctx context.Context, tx Selector, t *row.Table, column int) (Sample, error) {
+	found, err := sample(ctx, tx, t, t.Columns[column])
+	for i, c := range t.Columns {
+		isAlike := i != column && isDateTime(c) && isDateTime(t.Columns[column])
+		if isAlike && found.Format == "" && err == nil {
+			found, err = sample(ctx, tx, t, c)
 		}
 	}
+	return found, err
+}
+
+func sample(ctx context.Context, tx Selector, t *row.Table, c row.Column) (Sample, error) {
+	anyValue := row.Column{Name: c.Name, Type: row.Type{Engine: t.Engine, Kind: row.Dynamic}}
+	result := &row.Table{Name: t.Name, Engine: t.Engine, Columns: []row.Column{anyValue}}
+	var order []string
 	for _, key := range t.Key {
 		order = append(order, sqltext.Quote(t.Columns[key].Name)+" DESC")
 	}
-	sql := "SELECT " + strings.Join(names, ", ") + " FROM " + sqltext.QuoteTable(t.Name) + " ORDER BY " + strings.Join(order, ", ") + " LIMIT ?1"
-	rows, err := tx.Select(ctx, feed.Select{Table: sample, SQL: sql, Args: []any{int64(sampledRows)}})
-	for i := 0; i < len(names) && found.Format == ""; i++ {
-		found = commonest(rows, i)
+	sql := "SELECT " + sqltext.Quote(c.Name) + " FROM " + sqltext.QuoteTable(t.Name)
+	if order != nil {
+		sql += " ORDER BY " + strings.Join(order, ", ")
 	}
+	sql += " LIMIT ?1"
+	rows, err := tx.Select(ctx, feed.Select{Table: result, SQL: sql, Args: []any{int64(sampledRows)}})
+	found := commonest(rows)
 	found.IsFull = len(rows) == sampledRows
 	return found, err
 }
 
 func isDateTime(c row.Column) bool { return Of(row.Column{Type: c.Type}) == SQL }
 
-func commonest(rows []row.Row, column int) (found Sample) {
+func commonest(rows []row.Row) (found Sample) {
 	formats, lengths := map[string]int{}, map[int]int{}
 	for _, r := range rows {
-		if format := OfValue(r[column]); format != "" {
+		if format := OfValue(r[0]); format != "" {
 			formats[format]++
-			lengths[min(FractionDigits(r[column]), 9)]++
-			found.PadsSeconds = found.PadsSeconds || paddedSecond.MatchString(r[column].Text())
+			fraction := fractionOf(r[0])
+			lengths[min(len(fraction), 9)]++
+			isPadded := fraction != "" && strings.HasSuffix(strings.TrimRight(r[0].Text(), "0"), ".")
+			found.PadsSeconds = found.PadsSeconds || isPadded
 		}
 	}
 	found.Format = mostFrequent(formats)

@@ -58,6 +58,9 @@ func OfDefault(c row.Column) string {
 
 var storedTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d([T ]|$)`)
 
+// textFormats has the formats of texts by the character after the date.
+var textFormats = map[string]string{"T": ISO, " ": SQL, "": Date}
+
 // OfValue returns the format of a time that SQLite stores, or "" if the value does not look like
 // one. Any ISO 8601 time is [ISO].
 func OfValue(v row.Value) string {
@@ -68,7 +71,7 @@ func OfValue(v row.Value) string {
 		return Seconds
 	case v.Kind() == row.Text:
 		if m := storedTime.FindStringSubmatch(v.Text()); m != nil {
-			return map[string]string{"T": ISO, " ": SQL, "": Date}[m[1]]
+			return textFormats[m[1]]
 		}
 	}
 	return ""
