@@ -7,6 +7,7 @@
  */
 import type { QueryRef } from '../held/definitions.js'
 import type { ColumnType, Order, OrderKey, PredicateNode } from '../match/index.js'
+import { timeOf } from '../match/time.js'
 import { valueOf as parseValue } from '../match/value.js'
 import { canonical } from '../query/checksum.js'
 import { isObject } from '../query/spelling.js'
@@ -14,8 +15,6 @@ import type { Shape } from '../socket/frames.js'
 import { isTemporary } from '../write/temporary.js'
 import type { Columns } from '../write/tx.js'
 import { readsOf } from './conditions.js'
-import { INSTANT_PARAM } from './guess.js'
-import { isInstant } from './spelling.js'
 
 type Template = QueryRef['template']
 
@@ -120,8 +119,8 @@ class FilterReader {
       Array.isArray(values) && values.length <= MAX_VALUES && values.every((one) => fits(this.#engine, type, one))
     if (!isValid || !isDecidable(type, op)) return this.#giveUp()
     // Only the server knows which columns of SQLite hold times.
-    const isTime = this.#engine === 'sqlite' && op !== 'substring' && !takesList && isInstant(value)
-    const param = `${isTime ? INSTANT_PARAM : `${FILTER_PARAM}v`}${this.#tests}`
+    const isTime = this.#engine === 'sqlite' && timeOf(value)?._hasZone
+    const param = `${FILTER_PARAM}v${this.#tests}`
     this._values[param] = value
     if (takesList) return [{ op, column, list: param }]
     return [{ op, column, param, ...((op === 'substring' || isTime) && { exact: false }) }]

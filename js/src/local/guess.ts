@@ -1,7 +1,6 @@
 /** Best guesses where only the database can decide whether a row matches, or where it sorts. */
 import {
   compareRows,
-  differInForm,
   match,
   type Order,
   type OrderKey,
@@ -9,6 +8,7 @@ import {
   type PredicateNode,
   type Truth,
 } from '../match/index.js'
+import { instantOrder } from '../match/time.js'
 import { isTemporary } from '../write/temporary.js'
 import type { Columns } from '../write/tx.js'
 import { searchFor } from './words.js'
@@ -20,25 +20,14 @@ function folded(text: unknown, { engine, columns }: Predicate, column = ''): str
   return isAscii ? String(text).replace(/[A-Z]+/g, (letters) => letters.toLowerCase()) : String(text).toLowerCase()
 }
 
-/** The names of the parameters that a filter on SQLite compares as instants begin with this. */
-export const INSTANT_PARAM = 'filter.t'
-
-/** Returns the Unix milliseconds of a time in one of SQLite's usual forms, or NaN. */
-function millisOf(time: unknown): number {
-  if (typeof time === 'number') return time < 1e10 ? time * 1000 : time
-  const text = String(time).replace(' ', 'T')
-  return Date.parse(/T[\d:.]+$/.test(text) ? `${text}Z` : text)
-}
-
 function relax(node: PredicateNode, where: Predicate, params: Columns, row: Columns): PredicateNode {
   if (node.search) return { op: 'const', value: searchFor(node.search, params)(row) }
   const [text, part] = [row[node.column ?? ''], node.param === undefined ? node.value : params[node.param]]
-  const isTime = where.engine === 'sqlite' && /^[<=>]+$/.test(node.op) && differInForm(text, part)
-  if ((isTime || node.param?.startsWith(INSTANT_PARAM)) && text !== undefined) {
-    const difference = millisOf(text) - millisOf(part)
+  const isComparison = where.engine === 'sqlite' && /^[<=>]+$/.test(node.op)
+  const order = isComparison ? instantOrder(text, part) : undefined
+  if (order !== undefined) {
     // Each operator has the signs of the outcomes for which it holds, as in <= and <>.
-    const sign = ['<', '=', '>'][Math.sign(difference) + 1]
-    return { op: 'const', value: !!sign && node.op.includes(sign) }
+    return { op: 'const', value: node.op.includes('<=>'.charAt(order + 1)) }
   }
   if (node.op.endsWith('substring') && text !== undefined) {
     const found = folded(text, where, node.column).includes(folded(part, where, node.column))

@@ -1,15 +1,11 @@
 /** Compares values that the database may spell in another way than the page. */
+import { timeOf } from '../match/time.js'
 import type { Columns } from '../write/tx.js'
 
-const INSTANT = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d)?)(\.\d+)?(Z|[+-]\d\d:\d\d)$/
-
-/** Whether a value is a time with a zone, which the database may spell in another way. */
-export const isInstant = (value: unknown): boolean => INSTANT.test(String(value))
-
-/** A text that is equal for equal values. `Date` alone would lose the microseconds. */
+/** A text that is equal for equal values, however a time with a zone is spelled. */
 export function comparable(value: unknown): string {
-  const [, date, time, fraction = 0, zone] = INSTANT.exec(String(value)) ?? []
-  return date ? `${Date.parse(`${date}T${time}${zone}`)} ${Number(fraction)}` : String(value)
+  const time = timeOf(value)
+  return time?._hasZone ? `${time._second} ${time._fraction}` : String(value)
 }
 
 const INTEGER = /^-?[1-9]\d*(?=(\.0*)?$)/

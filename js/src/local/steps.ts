@@ -1,10 +1,10 @@
 import type { Predicate } from '../match/index.js'
+import { timeOf } from '../match/time.js'
 import { type DeclaredStep, valuesOf } from '../write/declared.js'
 import { isTemporary, nameOf, temporary } from '../write/keys.js'
 import type { AnsweredRecord } from '../write/request.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import { matching } from './matching.js'
-import { isInstant } from './spelling.js'
 import type { Store, StoreTx } from './store.js'
 import { negated, sumOf } from './sums.js'
 import { findUnique } from './unique.js'
@@ -183,7 +183,8 @@ export class Steps {
     const unique = Object.keys(step.where ?? {})
     if (unique.some((column) => where[column] === undefined)) return undefined
     const byOtherColumns = unique.length > 0 && !keyIn(key, where)
-    const found = byOtherColumns || Object.values(where).some(isInstant) ? this.#find(turn, where) : undefined
+    const hasInstant = Object.values(where).some((value) => timeOf(value)?._hasZone)
+    const found = byOtherColumns || hasInstant ? this.#find(turn, where) : undefined
     if (found === null) return undefined
     if (found !== undefined && this.#isStored(turn, found)) {
       // The row has arrived before the response. Writes to the optimistic row now go to this one.

@@ -1,8 +1,9 @@
+import { timeOf } from '../match/time.js'
 import { parseName } from '../write/keys.js'
 import type { Columns, RecordId } from '../write/tx.js'
 import { joinKey } from './record-set.js'
 import type { Results } from './results.js'
-import { comparable, isInstant } from './spelling.js'
+import { comparable } from './spelling.js'
 import type { StoreTx } from './store.js'
 
 /**
@@ -19,7 +20,7 @@ export function findUnique(results: Results, tx: StoreTx, of: string, values: Co
   let unsure = false
   for (const index of results._sources(of).flatMap(({ _indexes }) => _indexes)) {
     const shown = columns.filter((column) => index._level.columns.includes(column))
-    const indexed = shown.filter((column) => isText || !isInstant(values[column]))
+    const indexed = shown.filter((column) => isText || !timeOf(values[column])?._hasZone)
     for (const name of index._having(indexed, joinKey(values, indexed) ?? '')) {
       if (!matches(index._get(name) ?? {}, shown)) continue
       const { id } = parseName(name)

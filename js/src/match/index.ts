@@ -15,6 +15,7 @@
  * {@link compareRows} throws {@link UndecidedError}. Neither guesses. In a column of json, null is
  * taken for NULL.
  */
+import { instantOrder } from './time.js'
 import { BLOB, type ColumnType, compare, like, type Origin, TEXT, truthy, valueOf } from './value.js'
 
 export type { ColumnType } from './value.js'
@@ -103,16 +104,6 @@ export class UndecidedError extends Error {
   }
 }
 
-/**
- * Whether SQLite's server may compare two values as instants, with another outcome than as texts.
- * That is not so if they differ only in their digits before the zone.
- */
-export function differInForm(cell: unknown, time: unknown): boolean {
-  const isTime = (value: unknown) => /^\d{4}-\d\d-\d\d/.test(String(value))
-  const formOf = (value: unknown) => String(value).replace(/^[\d-]+[T ]?[\d:.]*/, (text) => text.replace(/\d/g, '0'))
-  return isTime(time) && (typeof cell === 'number' || isTime(cell)) && formOf(cell) !== formOf(time)
-}
-
 /** Whether a text is ASCII, without the control characters that collations ignore. */
 const isPlain = (text: string) => /^[ -~\t\n\r]*$/.test(text)
 
@@ -153,7 +144,7 @@ export function match(predicate: Predicate, params: Members, row: Members): Trut
     function compared(is: (order: number) => boolean, json = argument, origin = originOf(node)): Truth {
       if (cell === null || json === null) return null
       // Only the server knows which columns of SQLite hold times, and so compare as instants.
-      if (sqlite && other === undefined && differInForm(cell, json)) return
+      if (sqlite && other === undefined && instantOrder(cell, json) !== undefined) return
       if (node.loose && cell !== json && mayBeRespelled(cell, json)) return
       const type = typeOf(column)
       const [x, y] = [read(column), other === undefined ? valueOf(engine, type, json, origin) : read(other)]
