@@ -39,6 +39,8 @@ type clockTest struct {
 	unreadable *atomic.Bool
 	// fixed is the instant of an input, which takes the place of the clock: see [opInstant].
 	fixed *time.Time
+	// given is that input, if a value that is no time is compared with it as stored.
+	given row.Value
 }
 
 // ruleClocks are the comparisons with the clock in the access rules of a query.
@@ -131,25 +133,15 @@ func (t *clockTest) holds(v row.Value, at time.Time) Truth {
 		order = t.compare(v, at)
 	} else if millis, readable := t.reader.Instant(v); readable {
 		order = t.compareInstant(millis, at)
+	} else if !t.given.IsNull() {
+		order = row.Compare(v, t.given, t.collate)
 	} else {
 		if t.fixed == nil {
 			t.unreadable.Store(true)
 		}
 		return truth(t.denies)
 	}
-	switch t.op {
-	case opEq:
-		return truth(order == 0)
-	case opNe:
-		return truth(order != 0)
-	case opLt:
-		return truth(order < 0)
-	case opLe:
-		return truth(order <= 0)
-	case opGt:
-		return truth(order > 0)
-	}
-	return truth(order >= 0)
+	return truth(t.op.holdsAt(order))
 }
 
 // horizon bounds the search for a boundary.

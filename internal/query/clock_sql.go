@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 )
 
 // clockOf returns the clock that a leaf compares with, if it does.
@@ -26,9 +27,7 @@ func (q *Query) clockOf(n *node) (k clock, ok bool) {
 func (w *writer) timedLeaf(n *node) {
 	write := w.leaf
 	if k, ok := w.q.clockOf(n); ok {
-		write = func(n *node) { w.clockLeaf(n, k) }
-	} else if n.instants != nil {
-		write = w.instantTest
+		write = func(n *node) { w.stampedLeaf(n, k) }
 	} else if n.timeInput != nil {
 		write = w.timeInputLeaf
 	}
@@ -103,6 +102,27 @@ func (w *writer) integer(n int64) string {
 	return w.placeholder(row.IntValue(n), row.Type{Kind: row.Int})
 }
 
+// stampedLeaf writes a comparison with the clock. If that holds for $now itself, it also holds for
+// the value that the write stores for $now: see [Bound.Stamps].
+func (w *writer) stampedLeaf(n *node, k clock) {
+	stamp, isStamped := w.stamps[n.col]
+	namesFormat := k.reader == nil && k.format != timeformat.Auto
+	if !isStamped || namesFormat || !n.op.holdsAt(w.writeTime.Compare(k.shifted(*w.writeTime))) {
+		w.clockLeaf(n, k)
+		return
+	}
+	stored := w.placeholder(stamp, row.Type{Kind: stamp.Kind()})
+	t := w.q.terms[n.col].Type
+	if k.reader == nil && (t.Kind == row.Date || t.Kind == row.Timestamp) {
+		stored = "CAST(" + stored + " AS " + castName(t) + ")"
+	}
+	w.text("(")
+	w.clockLeaf(n, k)
+	w.text(" OR ")
+	w.column(n.col)
+	w.text(" = ", stored, ")")
+}
+
 func (w *writer) clockLeaf(n *node, k clock) {
 	if k.reader == nil && w.writeTime == nil {
 		w.leaf(n)
@@ -141,6 +161,17 @@ func comparison(o op, value string, notAfter, notBefore func() string) string {
 
 // instantLeaf is the SQL for [clockTest.holds]. The times from began to ended count as equal.
 func (w *writer) instantLeaf(n *node, k clock, value string, began, ended time.Time) {
+	test := w.instantTest(n, k, value, began, ended)
+	unreadableHolds := k.denies != w.inverted && k.reader.Texts
+	if unreadableHolds {
+		w.text("coalesce(", test, ", ", value, " IS NOT NULL)")
+		return
+	}
+	w.text(w.withinRanges(n, k, value, k.shifted(began), test))
+}
+
+// instantTest returns a comparison of instants, which is NULL for a value that is no time.
+func (w *writer) instantTest(n *node, k clock, value string, began, ended time.Time) string {
 	first, last := k.shifted(began), k.shifted(ended)
 	instant := w.instantOf(n.col, k, value)
 	notAfter := func() string {
@@ -158,16 +189,16 @@ func (w *writer) instantLeaf(n *node, k clock, value string, began, ended time.T
 		}
 		return "(" + sql + ")"
 	}
-	test := comparison(n.op, value, notAfter, notBefore)
-	unreadableHolds := k.denies != w.inverted && k.reader.Texts
-	if unreadableHolds {
-		w.text("coalesce(", test, ", ", value, " IS NOT NULL)")
-		return
+	return comparison(n.op, value, notAfter, notBefore)
+}
+
+// withinRanges adds the [writer.indexRanges] to a test.
+func (w *writer) withinRanges(n *node, k clock, value string, at time.Time, test string) string {
+	ranges := w.indexRanges(n, k, value, at)
+	if ranges == nil {
+		return test
 	}
-	if ranges := w.indexRanges(n, k, value, first); ranges != nil {
-		test = "((" + strings.Join(ranges, " OR ") + ") AND " + test + ")"
-	}
-	w.text(test)
+	return "((" + strings.Join(ranges, " OR ") + ") AND " + test + ")"
 }
 
 // instantOf returns the SQL for the instant of a term, whose own SQL is value.
@@ -192,7 +223,8 @@ func (w *writer) instantOf(col int, k clock, value string) string {
 }
 
 // indexRanges returns ranges of stored values, one for each form, outside which a comparison of
-// instants cannot hold. They let an index on the column serve it. Nil means that there are none.
+// instants cannot hold, nor one of other values with the text of that instant. They let an index on
+// the column serve it. Nil means that there are none.
 func (w *writer) indexRanges(n *node, k clock, column string, now time.Time) (ranges []string) {
 	t, r := w.q.terms[n.col], k.reader
 	if t.source == nil || r.Digits || now.Year() >= 9999 || n.op == opNe || n.op == opDistinct {
@@ -218,10 +250,10 @@ func (w *writer) indexRanges(n *node, k clock, column string, now time.Time) (ra
 			return []string{strings.Join(bounds, " AND ")}
 		}
 		if !hasStart {
-			bounds = append(bounds, column+" > ''")
+			bounds = append(bounds, column+" >= ''")
 		}
-		if !hasEnd {
-			bounds = append(bounds, column+" < ':'") // The colon follows the digits.
+		if !hasEnd { // This is the share of a table that SQLite assumes for a closed range.
+			bounds[0] = "likelihood(" + bounds[0] + ", 0.015)"
 		}
 		ranges = append(ranges, strings.Join(bounds, " AND "))
 	}

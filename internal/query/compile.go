@@ -85,6 +85,23 @@ func (o op) negated() op {
 	return o
 }
 
+// holdsAt reports whether a comparison holds for two values whose [cmp.Compare] is order.
+func (o op) holdsAt(order int) bool {
+	switch o {
+	case opEq, opNotDistinct:
+		return order == 0
+	case opNe, opDistinct:
+		return order != 0
+	case opLt:
+		return order < 0
+	case opLe:
+		return order <= 0
+	case opGt:
+		return order > 0
+	}
+	return order >= 0
+}
+
 // flipped returns the operation for exchanged sides.
 func (o op) flipped() op {
 	switch o {
@@ -130,8 +147,6 @@ type node struct {
 	// clock is set if col2 is the clock and [Sets] can decide the leaf. Such a leaf is exact only
 	// in a watch, so that elsewhere a row is routed to a result whatever the time is.
 	clock *clockTest
-	// instants is set if arg is an instant, and reads the column's values as such.
-	instants *timeformat.Reader
 	// timeInput is set if arg may be an instant.
 	timeInput *timeInput
 	// nonzero means that the boolean column holds numbers, so that several values are true.
@@ -449,7 +464,10 @@ func (c *compiler) in(t syntax.Test, not bool) *node {
 	}
 	hasInstant := !t.List && t.Left.Kind == syntax.IsColumn && slices.ContainsFunc(t.Args, func(o syntax.Operand) bool {
 		mayBeTime := o.Kind == syntax.IsParam || o.Kind == syntax.IsString
-		return mayBeTime && isDynamic(c.typ(t.Left.Term)) && timeformat.IsDeclared(*c.q.terms[t.Left.Term].Column)
+		column := *c.q.terms[t.Left.Term].Column
+		isTime := timeformat.IsDeclared(column) ||
+			o.Kind == syntax.IsParam && c.isDeclaredTime(arg{param: o.Text})
+		return mayBeTime && isDynamic(column.Type) && isTime
 	})
 	if byColumn || hasInstant { // x IN (a, 1) is x = a OR x = 1
 		o := opEq
@@ -589,9 +607,6 @@ func (c *compiler) compareAsStored(left syntax.Operand, o op, right syntax.Opera
 		c.pair(n, left, right)
 	} else {
 		n.arg = c.arg(right, typ)
-	}
-	if strings.HasPrefix(n.arg.param, instantPrefix) {
-		return c.compareInstants(n)
 	}
 	if !n.exact {
 		return n

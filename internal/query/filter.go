@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 )
 
 // This file turns the filter of an input into a condition. For
@@ -200,6 +201,12 @@ func (p *filterParser) test(path, operator string, raw json.RawMessage, column f
 	p.values[name] = value
 	format := cmp.Or(filterOperators[operator], equalityFormat)
 	return []string{fmt.Sprintf(format, column.sql, "$"+name)}, nil
+}
+
+// holdsUntypedTimes reports whether the column's declaration or default says that it holds times,
+// in a database that does not compare them as such.
+func (c filterColumn) holdsUntypedTimes() bool {
+	return isDynamic(c.Type) && timeformat.Of(c.Column) != timeformat.Auto
 }
 
 // operand checks what an operator compares the column with, and returns it in canonical form.

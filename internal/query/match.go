@@ -38,6 +38,9 @@ type Bound struct {
 	Input Input
 	// WriteTime is $now in the statements of a write. Nil means the present time.
 	WriteTime *time.Time
+	// Stamps are the values that the write stores for $now, by the position of their column. Such a
+	// value counts as $now, however coarse it is. Set them only to judge the row after the write.
+	Stamps map[int]row.Value
 
 	where   *bound
 	guarded bool // see [Bound.Guarded]
@@ -175,7 +178,11 @@ func (in values) bind(n *node) (b *bound, err error) {
 		}
 	}
 	if at, isInstant := n.timeInput.instantOf(b.value); isInstant {
-		b.op, b.clock = opInstant, &clockTest{clock: n.timeInput.clock, op: n.op, fixed: &at}
+		b.op = opInstant
+		b.clock = &clockTest{clock: n.timeInput.clock, op: n.op, collate: n.collate, fixed: &at}
+		if n.timeInput.holdsOthers {
+			b.clock.given = b.value
+		}
 		return b, nil
 	}
 	null := b.value.IsNull() && n.col2 < 0
@@ -344,20 +351,7 @@ func (b *bound) eval(r row.Row) Truth {
 	if *v == *other {
 		return truth(b.op == opEq || b.op == opLe || b.op == opGe || b.op == opNotDistinct)
 	}
-	c := row.Compare(*v, *other, b.collate)
-	switch b.op {
-	case opEq, opNotDistinct:
-		return truth(c == 0)
-	case opNe, opDistinct:
-		return truth(c != 0)
-	case opLt:
-		return truth(c < 0)
-	case opLe:
-		return truth(c <= 0)
-	case opGt:
-		return truth(c > 0)
-	}
-	return truth(c >= 0)
+	return truth(b.op.holdsAt(row.Compare(*v, *other, b.collate)))
 }
 
 // containsInASCII decides a leaf with byLocale for a value. Unknown means that only the database

@@ -212,6 +212,8 @@ type writer struct {
 
 	enclosing []*node // the conditions of the subqueries around the present text
 
+	stamps map[int]row.Value // see [Bound.Stamps]
+
 	writeTime *time.Time // see [Bound.WriteTime]
 	inverted  bool       // unreadable times have the opposite outcome: see [writer.timedLeaf]
 
@@ -224,7 +226,9 @@ type writer struct {
 
 func newWriter(b *Bound) *writer {
 	in, _ := b.Input.values() // Bind has checked them
-	return &writer{q: b.Query, in: in, bound: b, guarded: b.guarded, writeTime: b.WriteTime}
+	return &writer{
+		q: b.Query, in: in, bound: b, guarded: b.guarded, writeTime: b.WriteTime, stamps: b.Stamps,
+	}
 }
 
 func (w *writer) text(parts ...string) {

@@ -17,7 +17,8 @@ import (
 // the input "2027-01-05T00:00:00+02:00" is compared with the instant of each stored value, which
 // may be 2027-01-04 23:00:00 or Unix milliseconds. If the schema says that the column holds times,
 // a date or a time without a zone is read so too, as UTC. Any other input, such as a number, is
-// compared as SQLite does. So the choice is made when the query is bound.
+// compared as SQLite does. So the choice is made when the query is bound. In a column that is not
+// declared as a time, a value that is no time is compared as SQLite does too.
 //
 // Results are found by the values of their equalities, and one instant has many spellings. An
 // equality therefore becomes two bounds, or is left to the database.
@@ -27,6 +28,8 @@ type timeInput struct {
 	clock
 	// takesZoneless means that a date, or a time without a zone, stands for UTC.
 	takesZoneless bool
+	// holdsOthers means that the column is not declared as a time, so any value is valid in it.
+	holdsOthers bool
 }
 
 // withInstants returns a comparison or an IN that also takes instants, if its column holds times.
@@ -36,6 +39,7 @@ func (c *compiler) withInstants(n *node) *node {
 	}
 	column := *c.q.terms[n.col].Column
 	switch {
+	case strings.HasPrefix(n.arg.param, instantPrefix): // A filter knows that its value is one.
 	case n.op >= opLt && n.op <= opGe:
 		return c.takeInstants(n)
 	case timeformat.Of(column) == timeformat.Date:
@@ -58,7 +62,7 @@ func (c *compiler) withInstants(n *node) *node {
 }
 
 // mayBeInstant reports whether a column without a type is compared with an input, a claim or a
-// literal time. A filter knows its values, and has [compiler.compareInstants].
+// literal time.
 func (c *compiler) mayBeInstant(col int, a arg) bool {
 	column := *c.q.terms[col].Column
 	switch {
@@ -69,7 +73,8 @@ func (c *compiler) mayBeInstant(col int, a arg) bool {
 		return isTime
 	}
 	isInput := isClientInput(a.param) && !strings.Contains(a.param, ".")
-	return isInput || strings.HasPrefix(a.param, actorPrefix)
+	isOfFilter := strings.HasPrefix(a.param, instantPrefix)
+	return isInput || isOfFilter || strings.HasPrefix(a.param, actorPrefix)
 }
 
 func (c *compiler) isDeclaredTime(a arg) bool {
@@ -77,12 +82,20 @@ func (c *compiler) isDeclaredTime(a arg) bool {
 }
 
 func (c *compiler) timeInputOf(column row.Column, a arg) *timeInput {
+	t := newTimeInput(column)
+	t.denies = c.denies && !strings.HasPrefix(a.param, instantPrefix)
+	t.takesZoneless = t.takesZoneless || c.isDeclaredTime(a)
+	return t
+}
+
+func newTimeInput(column row.Column) *timeInput {
 	reader := timeformat.ReaderOf(column)
 	reader.Precision = time.Millisecond
-	holdsTimes := timeformat.IsDeclared(column) && timeformat.Of(column) != timeformat.Date
+	isDeclared := timeformat.IsDeclared(column)
 	return &timeInput{
-		clock:         clock{reader: reader, denies: c.denies},
-		takesZoneless: holdsTimes || c.isDeclaredTime(a),
+		clock:         clock{reader: reader},
+		takesZoneless: isDeclared && timeformat.Of(column) != timeformat.Date,
+		holdsOthers:   !isDeclared,
 	}
 }
 
@@ -96,13 +109,14 @@ func (c *compiler) takeInstants(n *node) *node {
 
 // instantOf returns the instant that an input stands for. t may be nil.
 func (t *timeInput) instantOf(v row.Value) (_ time.Time, isInstant bool) {
-	switch {
-	case t == nil:
+	if t == nil || v.Kind() != row.Text {
 		return time.Time{}, false
-	case t.takesZoneless && v.Kind() == row.Text && !isExactStoredTime(v):
-		return timeformat.ParseZoneless(v.Text()) // It reads an offset too.
 	}
-	return zonedInstant(v)
+	at, isInstant := zonedInstant(v)
+	if !isInstant && t.takesZoneless && !isExactStoredTime(v) {
+		return timeformat.ParseZoneless(v.Text()) // It reads other spellings of an offset too.
+	}
+	return at, isInstant
 }
 
 // isExactStoredTime reports whether a text is finer than an instant, as Rails and Django store it.
@@ -162,8 +176,15 @@ func (w *writer) timeTest(n *node, given row.Value) {
 	}
 	writeTime := w.writeTime
 	w.writeTime = nil // The instant is not the present, so it does not follow the statement's clock.
-	w.instantLeaf(n, n.timeInput.clock, w.captured(func() { w.column(n.col) }), at, at)
-	w.writeTime = writeTime
+	defer func() { w.writeTime = writeTime }()
+	k, value := n.timeInput.clock, w.captured(func() { w.column(n.col) })
+	if !n.timeInput.holdsOthers {
+		w.instantLeaf(n, k, value, at, at)
+		return
+	}
+	asStored := w.captured(func() { w.leaf(n) })
+	test := "coalesce(" + w.instantTest(n, k, value, at, at) + ", " + asStored + ")"
+	w.text(w.withinRanges(n, k, value, at, test))
 }
 
 // isInstant reports whether a JSON value is a time with a zone, as in RFC 3339.

@@ -160,8 +160,10 @@ func (r *run) conditionalStatements(key json.RawMessage, columns []int, values [
 	if err != nil {
 		return nil, err
 	}
+	before := *ours
+	before.Stamps = nil
 	set := r.setSQL(columns, values)
-	where := ours.Condition(set.args, false)
+	where := before.Condition(set.args, false)
 	update := feed.Select{Table: r.table, SQL: set.String() + " WHERE " + where.SQL, Args: where.Args}
 	return append(statements, sqltx.Statement{Select: update, Exec: true}, r.selection(ours)), nil
 }

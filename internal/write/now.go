@@ -31,3 +31,20 @@ func timeValue(c row.Column, format string, at time.Time) (row.Value, error) {
 	}
 	return valueOf(t, raw)
 }
+
+// stamp notes that the write stores a value for $now in a column, and returns that value.
+func (r *run) stamp(column int, v row.Value) row.Value {
+	if r.stamps == nil {
+		r.stamps = map[int]row.Value{}
+	}
+	r.stamps[column] = v
+	return v
+}
+
+// unwritten returns a copy of the run that judges the record before the write. A time in that
+// record has passed, even if it equals the coarse value that the write is about to store.
+func (r *run) unwritten() *run {
+	before := *r
+	before.stamps = nil
+	return &before
+}

@@ -202,6 +202,8 @@ type run struct {
 
 	audience *audience // nil if the actor can query all shown columns
 
+	stamps map[int]row.Value // see [query.Bound.Stamps]
+
 	speculative   bool      // any failure is repeated stepwise: see sequence
 	within        *sequence // nil unless the write belongs to a step
 	proposedRow   row.Row   // nil unless the rules have judged it
@@ -349,7 +351,7 @@ func (r *run) values(ctx context.Context) (columns []int, values []row.Value, er
 			if err != nil {
 				return nil, nil, err
 			}
-			columns, values = append(columns, s.column), append(values, v)
+			columns, values = append(columns, s.column), append(values, r.stamp(s.column, v))
 			continue
 		case s.fromClient():
 			raw = r.in.given[s.param]
@@ -445,7 +447,7 @@ func first(rows []row.Row) row.Row {
 // lockStatement selects the record if the actor may see it. Nobody else changes the record until
 // the end of the transaction.
 func (r *run) lockStatement(key json.RawMessage) (sqltx.Statement, error) {
-	lock, err := r.lookup(r.seen, key)
+	lock, err := r.unwritten().lookup(r.seen, key)
 	lock.SQL += r.dialect().ForUpdate
 	return lock, err
 }
@@ -458,7 +460,7 @@ func (r *run) lockStatements(key json.RawMessage) ([]sqltx.Statement, error) {
 	}
 	statements := []sqltx.Statement{lock}
 	if r.w.rule() != "" || r.allows != nil { // a second statement sees what committed while the first one waited
-		check, err := r.lookup(r.ours, key)
+		check, err := r.unwritten().lookup(r.ours, key)
 		if err != nil {
 			return nil, err
 		}

@@ -175,9 +175,13 @@ func (r *run) ruleAssertions(key json.RawMessage) (before, after []sqltx.Stateme
 	if err != nil {
 		return nil, nil, err
 	}
-	assertion := ours
+	assertion, err := r.unwritten().lookup(r.ours, key)
+	if err != nil {
+		return nil, nil, err
+	}
 	assertion.Exec = true
-	assertion.SQL = "SELECT (CASE WHEN EXISTS (" + ours.SQL + ") THEN '1' ELSE 'the rules do not hold, so Tidewire repeats this write' END)::int"
+	assertion.SQL = "SELECT (CASE WHEN EXISTS (" + assertion.SQL + ") THEN '1' " +
+		"ELSE 'the rules do not hold, so Tidewire repeats this write' END)::int"
 	return []sqltx.Statement{lock, assertion}, []sqltx.Statement{ours}, nil
 }
 

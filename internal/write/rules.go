@@ -313,6 +313,7 @@ func (r *run) bind(q *query.Query, input json.RawMessage) (b *query.Bound, err e
 		return nil, invalid(r.w.name, err)
 	}
 	b = atTime(b, r.in.at)
+	b.Stamps = r.stamps
 	if r.fenced {
 		return b.Guarded(), nil
 	}

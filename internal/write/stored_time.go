@@ -106,9 +106,14 @@ var clockDefault = regexp.MustCompile(`(?i)^(current_timestamp|now)(\(\d?\))?$`)
 // be in another zone than the application's.
 func (r *run) withClockDefaults(ctx context.Context, columns []int, values []row.Value) ([]int, []row.Value, error) {
 	for i, c := range r.table.Columns {
-		if c.Type.Zone != nil && clockDefault.MatchString(c.Default) && !slices.Contains(columns, i) {
-			columns = append(columns, i)
-			values = append(values, row.TimeValue(r.in.at.Truncate(max(c.TimeStep, time.Millisecond))))
+		switch {
+		case c.Type.Zone == nil && c.TimeStep == 0:
+		case !clockDefault.MatchString(c.Default) || slices.Contains(columns, i):
+		case c.Type.Zone != nil:
+			v := row.TimeValue(r.in.at.Truncate(max(c.TimeStep, time.Millisecond)))
+			columns, values = append(columns, i), append(values, r.stamp(i, v))
+		default: // PostgreSQL rounds the default.
+			r.stamp(i, row.TimeValue(r.in.at.Round(c.TimeStep)))
 		}
 		if !strings.EqualFold(c.Default, "CURRENT_TIMESTAMP") || slices.Contains(columns, i) {
 			continue
@@ -124,7 +129,7 @@ func (r *run) withClockDefaults(ctx context.Context, columns []int, values []row
 		if err != nil {
 			return nil, nil, err
 		}
-		columns, values = append(columns, i), append(values, v)
+		columns, values = append(columns, i), append(values, r.stamp(i, v))
 	}
 	return columns, values, nil
 }
