@@ -18,6 +18,7 @@ type derived struct {
 	owner *Query // whose terms the fragments name
 	sql   []any  // as for [writer.fragments], and also sources, conditions and *sqlParam
 
+	tables      []*row.Table // that sql reads, if a user wrote it
 	aggregation *Aggregation // nil unless memory can keep the aggregates
 }
 
@@ -144,10 +145,37 @@ func (w *writer) table(s *source) {
 		w.text(sqltext.QuoteTable(name))
 		return
 	}
-	q, lock, single, placeholders := w.q, w.lock, w.single, map[*sqlParam]string{}
+	q, lock, single := w.q, w.lock, w.single
 	w.q, w.lock, w.single = s.derived.owner, false, false
-	w.text("(")
-	for i, part := range s.derived.sql {
+	var inputs []int
+	sql := w.captured(func() { inputs = w.derived(s.derived) })
+	if w.q.dialect().DynamicTypes {
+		rewritten := CompareInstants(Statement{sql, w.args}, inputs, s.derived.tables)
+		if rewritten.SQL != sql {
+			sql, w.args = withColumnNames(rewritten.SQL, s.table.Columns), rewritten.Args
+		}
+	}
+	w.text("(", sql, ")")
+	w.q, w.lock, w.single = q, lock, single
+}
+
+// withColumnNames keeps the names of a rewritten SELECT. A column without AS is named by its SQL.
+func withColumnNames(sql string, columns []row.Column) string {
+	hasParam := func(c row.Column) bool { return strings.Contains(c.Name, "?") }
+	if !slices.ContainsFunc(columns, hasParam) {
+		return sql
+	}
+	var names []string
+	for _, c := range columns {
+		names = append(names, sqltext.Quote(c.Name))
+	}
+	return "WITH _named (" + strings.Join(names, ", ") + ") AS (" + sql + ") SELECT * FROM _named"
+}
+
+// derived writes a SELECT, and returns the positions of its own parameters among the arguments.
+func (w *writer) derived(d *derived) (inputs []int) {
+	placeholders := map[*sqlParam]string{}
+	for i, part := range d.sql {
 		switch part := part.(type) {
 		case *source:
 			w.table(part)
@@ -155,17 +183,19 @@ func (w *writer) table(s *source) {
 		case *node:
 			w.node(part)
 		case *sqlParam:
-			start := w.Len()
-			if w.text(placeholders[part]); w.Len() == start {
-				w.sqlParam(part)
-				placeholders[part] = w.String()[start:]
+			if placeholders[part] == "" {
+				position := len(w.args)
+				placeholders[part] = w.captured(func() { w.sqlParam(part) })
+				if len(w.args) > position {
+					inputs = append(inputs, position)
+				}
 			}
+			w.text(placeholders[part])
 		default:
-			w.fragments(s.derived.sql[i : i+1])
+			w.fragments(d.sql[i : i+1])
 		}
 	}
-	w.text(")")
-	w.q, w.lock, w.single = q, lock, single
+	return inputs
 }
 
 func (w *writer) sqlParam(p *sqlParam) {

@@ -50,6 +50,7 @@ func (s *statement) applyEntities() ([]row.Column, error) {
 	}
 	var filters, shadows, stubs [][]any
 	for _, r := range reads {
+		s.out.tables = append(s.out.tables, r.table)
 		if r.label != "" {
 			filter, shadow, stub := s.shadow(r)
 			filters, shadows, stubs = append(filters, filter), append(shadows, shadow), append(stubs, stub)

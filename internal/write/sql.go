@@ -121,11 +121,16 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 		if err != nil {
 			return nil, invalid(w.name, err)
 		}
+		bound, err := w.withStoredTimes(ctx, tx, s, args)
+		if err != nil {
+			return nil, err
+		}
 		if s.returning && len(signature.Columns) > 0 {
 			result := &statementResult{s, n, signature.Columns, &in}
-			err = w.collect(ctx, tx.(sqltx.Querier), feed.Select{SQL: s.sql, Args: args}, result, &out)
+			read := feed.Select{SQL: bound.SQL, Args: bound.Args}
+			err = w.collect(ctx, tx.(sqltx.Querier), read, result, &out)
 		} else {
-			_, err = tx.Run(ctx, s.sql, args)
+			_, err = tx.Run(ctx, bound.SQL, bound.Args)
 		}
 		if !w.dialect().TypedParams { // PostgreSQL has just accepted the statement itself
 			err = outdated(err)

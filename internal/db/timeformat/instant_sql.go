@@ -24,14 +24,16 @@ const (
 	sqliteText         = `CASE WHEN substr(@, 1, 4) < '0001' OR date(substr(@, 1, 10), '+0 days') IS NOT substr(@, 1, 10) THEN NULL
 		WHEN length(@) = 10 THEN unixepoch(@) * 1000
 		WHEN substr(@, 11) GLOB '[T ][0-2][0-9]:[0-5][0-9]*' AND substr(@, 12, 2) < '24' THEN unixepoch(substr(@, 1, 16)) * 1000
-		+ (SELECT CASE WHEN _s = '' THEN 0
+		+ CASE WHEN _s = '' THEN 0
 			WHEN _s GLOB ':[0-5][0-9]' OR _s GLOB ':[0-5][0-9].[0-9]*' AND substr(_s, 5) NOT GLOB '*[:.]*'
 			THEN substr(_s, 2, 2) * 1000 + substr(substr(_s, 5) || '000', 1, 3) END
 		- CASE WHEN _z = 'Z' OR _z = '' OR _z = 'UTC' THEN 0
 			WHEN _z GLOB '[+-][01][0-9]' OR _z GLOB '[+-][01][0-9]:[0-5][0-9]' OR _z || ' ' GLOB '[+-][01][0-9][0-5][0-9] *'
-			THEN (substr(_z, 1, 1) || '60000') * (substr(_z, 2, 2) * 60 + substr(replace(_z, ':', ''), 4, 2)) END
-		FROM (SELECT ` + sqliteSeconds + ` AS _s, ` + sqliteZone + ` AS _z)) END`
+			THEN (substr(_z, 1, 1) || '60000') * (substr(_z, 2, 2) * 60 + substr(replace(_z, ':', ''), 4, 2)) END END`
 )
+
+// sqliteFlatText has the seconds and the zone written out. A subquery could not read an aggregate.
+var sqliteFlatText = strings.NewReplacer("_s", sqliteSeconds, "_z", sqliteZone).Replace(sqliteText)
 
 // SQL returns the expression for the instant of a column, which it names many times. The
 // expression is NULL for a value that is no time, and never fails.
@@ -43,7 +45,7 @@ func (r *Reader) SQL(column string) string {
 		if r.Digits {
 			sql += " WHEN @ GLOB '[0-9]*' AND @ NOT GLOB '*[^0-9.]*' THEN " + r.numberSQL("(CAST(@ AS INTEGER) + 0.0)")
 		}
-		sql += " ELSE " + sqliteText + " END"
+		sql += " ELSE " + sqliteFlatText + " END"
 	case r.engine == row.MySQL: // The compiler refuses its texts.
 		sql = r.numberSQL("(@ + 0e0)")
 	case r.Texts:

@@ -1,0 +1,136 @@
+package write
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/internal/query"
+)
+
+// withStoredTimes makes a statement for SQLite store and compare its times as a declared write
+// does. That applies to a bare parameter. A named format of $now stays as it is.
+func (w *Write) withStoredTimes(
+	ctx context.Context, tx Tx, s *statement, args []any,
+) (query.Statement, error) {
+	bound := query.Statement{SQL: s.sql, Args: args}
+	if !w.dialect().DynamicTypes {
+		return bound, nil
+	}
+	var inputs []int
+	for i, name := range s.params {
+		if name == now || !timeformat.IsNow(name) {
+			inputs = append(inputs, i)
+		}
+	}
+	if !query.HasTimes(bound, inputs) {
+		return bound, nil
+	}
+	o := outlineOf(s.sql, sqltext.SQLite)
+	table, err := writtenTable(ctx, tx, o)
+	if err != nil {
+		return bound, err
+	}
+	for _, store := range slices.Backward(o.numberedStores(table)) {
+		text, _ := args[store.arg].(string)
+		_, isTime := timeformat.ParseZoneless(text)
+		c := table.Columns[store.column]
+		if !isTime || !slices.Contains(inputs, store.arg) || timeformat.Of(c) == timeformat.Auto {
+			continue
+		}
+		sample, err := timeformat.Stored(ctx, tx, table, store.column)
+		if err != nil {
+			return bound, err
+		}
+		arg, err := storedTime(c, sample, s.params[store.arg], text)
+		if err != nil {
+			return bound, invalid(w.name, err)
+		}
+		bound.Args = append(bound.Args, arg)
+		placeholder := w.dialect().Placeholder(len(bound.Args))
+		bound.SQL = bound.SQL[:store.from] + placeholder + bound.SQL[store.to:]
+	}
+	return query.CompareInstants(bound, inputs, []*row.Table{table}), nil
+}
+
+// storedTime returns a parameter that is a time in the format of a column's rows, or else in that
+// of its default. Without either, the text becomes the column's format.
+func storedTime(c row.Column, sample timeformat.Sample, param, text string) (any, error) {
+	sample.Format = cmp.Or(sample.Format, timeformat.OfDefault(c))
+	at, isInstant := timeformat.ParseInstant(text)
+	isInFormat := !isInstant && sample.Format == timeformat.OfValue(row.TextValue(text))
+	switch {
+	case sample.Format == "" && c.Type.Kind == row.Int:
+		return nil, fmt.Errorf("%s: neither a row nor the default shows the unit of the column %s: "+
+			"write unixepoch($%[1]s) for seconds, or unixepoch($%[1]s) * 1000", param, c.Name)
+	case sample.Format == "", isInFormat:
+		return text, nil
+	case !isInstant:
+		at, _ = timeformat.ParseZoneless(text) // The caller has tried it.
+	}
+	format := sample.JSON
+	if param == now {
+		format = sample.Present
+	}
+	raw, err := format(at)
+	if err != nil {
+		return nil, err
+	}
+	return argOf(raw, row.SQLite, row.Type{})
+}
+
+// writtenTable describes the table that a statement writes, as far as its times need that. Asking
+// the database itself would wait for the transaction, and make the feed follow the table.
+func writtenTable(ctx context.Context, tx Tx, o *outline) (*row.Table, error) {
+	name := o.table.at(len(o.table) - 1).Text
+	const sql = "SELECT name, type, coalesce(dflt_value, ''), pk FROM pragma_table_info(?1)"
+	anyValue := row.Column{Type: row.SQLiteType("", "", false)}
+	result := &row.Table{Engine: row.SQLite, Columns: slices.Repeat([]row.Column{anyValue}, 4)}
+	rows, err := tx.Select(ctx, feed.Select{Table: result, SQL: sql, Args: []any{name}})
+	table := &row.Table{Name: row.Name{Schema: "main", Table: name}, Engine: row.SQLite}
+	for i, r := range rows {
+		typ := row.SQLiteType(r[1].Text(), "", false)
+		column := row.Column{Name: r[0].Text(), Type: typ, Default: r[2].Text()}
+		table.Columns = append(table.Columns, column)
+		if r[3].Int() == 1 {
+			table.Key = []int{i}
+		}
+	}
+	return table, err
+}
+
+// numberedStore is a place where a statement stores a bare parameter, such as ?1, in a column.
+type numberedStore struct {
+	column, arg int
+	from, to    int // the offsets of the parameter
+}
+
+// numberedStores returns those places in their order.
+func (o *outline) numberedStores(table *row.Table) (stores []numberedStore) {
+	for i, c := range table.Columns {
+		name, position := o.folded(c.Name), i
+		if o.columns != nil {
+			position = slices.Index(o.columns, name)
+		}
+		values := []phrase{o.set[name]}
+		for _, listed := range o.rows {
+			if position >= 0 && position < len(listed) {
+				values = append(values, listed[position])
+			}
+		}
+		for _, v := range values {
+			if len(v) == 2 && v[0].Is("?") {
+				number, _ := strconv.Atoi(v[1].Raw) // The server has written it.
+				stores = append(stores, numberedStore{i, number - 1, v[0].Pos, v[1].End()})
+			}
+		}
+	}
+	slices.SortFunc(stores, func(a, b numberedStore) int { return a.from - b.from })
+	return stores
+}
