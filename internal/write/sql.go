@@ -83,10 +83,18 @@ func (s *statement) bind(name string, engine row.Engine) string {
 
 // Repeat says whether the database may roll the write back at a lock, and run it again.
 func (w *Write) Repeat() lanes.Repeat {
-	if w.def.SQL != nil && w.dialect().CommitsInSQL {
+	if w.dialect().CommitsInSQL && slices.ContainsFunc(w.sql, mayCommit) {
 		return lanes.Irreversible
 	}
 	return lanes.InPlace
+}
+
+// mayCommit is false only for a statement whose very first word reads or changes rows. Its
+// functions and triggers cannot commit. A comment before that word could be one that the server
+// executes.
+func mayCommit(s statement) bool {
+	words := strings.Fields(strings.ToLower(s.sql))
+	return !slices.Contains([]string{"select", "insert", "update", "delete", "replace"}, words[0])
 }
 
 // runSQL runs the statements of the write, and returns their RETURNING rows.

@@ -39,3 +39,18 @@ func TestParseRejects(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyPlainStatementsCannotCommit(t *testing.T) {
+	for sql, want := range map[string]bool{
+		"UPDATE a SET n = 1":      false,
+		"\n insert\tinto a SET n": false,
+		"CALL note()":             true,
+		"/* first */ CALL note()": true,
+		"/*! CALL note(*/ SELECT": true,
+		"TRUNCATE a":              true,
+	} {
+		if got := mayCommit(statement{sql: sql}); got != want {
+			t.Errorf("mayCommit(%q) = %v", sql, got)
+		}
+	}
+}
