@@ -173,3 +173,23 @@ func TestBadRequestsAndTooManyTicketsAreRefused(t *testing.T) {
 		t.Errorf("%v subscriptions remain", waiting)
 	}
 }
+
+func TestATableTooLargeForItsOldRowsSignalsWidelyAndIsReported(t *testing.T) {
+	t.Parallel()
+	db := app.NewDatabase(t, app.Postgres)
+	db.Exec(tracker + "; INSERT INTO tasks SELECT n, 2 FROM generate_series(1000, 20000) n")
+	db.Exec("ALTER TABLE tasks SET (autovacuum_enabled = false)")
+	db.Exec("UPDATE pg_class SET reltuples = 1e9 WHERE relname = 'tasks'")
+	p := start(t, db, app.OpenOptions{}).connect("tasks")
+	sid := p.watch(tasksOf(1))
+	p.settle()
+	// A change that arrives while the index may still be loaded is not reported.
+	next := 1000
+	testenv.Eventually(t, "the finding", func() bool {
+		next++
+		db.Exec(fmt.Sprint("DELETE FROM tasks WHERE id = ", next))
+		p.await(sid)
+		_, findings := p.request(http.MethodGet, "/v1/findings", nil)
+		return strings.Contains(string(findings), `ALTER TABLE \"public\".\"tasks\" REPLICA IDENTITY FULL`)
+	})
+}
