@@ -195,7 +195,7 @@ func (p *filterParser) test(path, operator string, raw json.RawMessage, column f
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	name := filterPrefix + "v" + strconv.Itoa(p.tests)
-	if operator != "contains" && column.holdsUntypedTimes() && isInstant(value) {
+	if operator != "contains" && column.holdsUntypedTimes() && column.hasInstant(value) {
 		name = instantPrefix + strconv.Itoa(p.tests)
 	}
 	p.values[name] = value
@@ -207,6 +207,20 @@ func (p *filterParser) test(path, operator string, raw json.RawMessage, column f
 // in a database that does not compare them as such.
 func (c filterColumn) holdsUntypedTimes() bool {
 	return isDynamic(c.Type) && timeformat.Of(c.Column) != timeformat.Auto
+}
+
+// hasInstant reports whether an operand, or an item of its list, stands for an instant.
+func (c filterColumn) hasInstant(operand json.RawMessage) bool {
+	var items []any
+	if operand[0] != '[' {
+		operand = slices.Concat([]byte("["), operand, []byte("]"))
+	}
+	_ = json.Unmarshal(operand, &items) // It is canonical.
+	return slices.ContainsFunc(items, func(item any) bool {
+		text, _ := item.(string)
+		_, isInstant := newTimeInput(c.Column).instantOf(row.TextValue(text))
+		return isInstant
+	})
 }
 
 // operand checks what an operator compares the column with, and returns it in canonical form.

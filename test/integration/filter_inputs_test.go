@@ -149,6 +149,9 @@ func TestFilterComparesInstantsOnSQLite(t *testing.T) {
 			`{"gte":"2027-03-02T00:00:00.001Z","lt":"9999-12-31T23:59:59Z"}`:  "2 3 4 5",
 			`{"gt":"0001-01-01T00:00:00Z","lte":"2027-03-02T00:00:00.999Z"}`:  "0 1",
 			`"2027-03-02T12:00:00.000Z"`:                                      "2",
+			`{"in":["2027-03-02T13:00:00+01:00","2027-03-03"]}`:               "2 4",
+			`{"notIn":["2027-03-02T12:00:00Z"]}`:                              "0 1 3 4 5",
+			`{"gte":"2027-03-02 12:00:00","lte":"2027-03-03"}`:                "2 3 4",
 			`{"not":"2027-03-02T12:00:00.000Z"}`:                              "0 1 3 4 5",
 		} {
 			list := open("orders", column, tests)
@@ -164,7 +167,6 @@ func TestFilterComparesInstantsOnSQLite(t *testing.T) {
 	}
 
 	// Other operands and other columns are compared as they are.
-	open("orders", "sql", `{"gte":"2027-03-03"}`).want("4 5")
 	open("orders", "millis", fmt.Sprintf(`{"lt":%d}`, day.UnixMilli())).want("0")
 	open("orders", "note", `{"not":"2027-03-02T12:00:00.000Z"}`).want("0 1 2 3 4 5")
 

@@ -119,11 +119,11 @@ class FilterReader {
       Array.isArray(values) && values.length <= MAX_VALUES && values.every((one) => fits(this.#engine, type, one))
     if (!isValid || !isDecidable(type, op)) return this.#giveUp()
     // Only the server knows which columns of SQLite hold times.
-    const isTime = this.#engine === 'sqlite' && timeOf(value)?._hasZone
+    const isTime = this.#engine === 'sqlite' && values.some(timeOf)
     const param = `${FILTER_PARAM}v${this.#tests}`
     this._values[param] = value
-    if (takesList) return [{ op, column, list: param }]
-    return [{ op, column, param, ...((op === 'substring' || isTime) && { exact: false }) }]
+    const operand = takesList ? { list: param } : { param }
+    return [{ op, column, ...operand, ...((op === 'substring' || isTime) && { exact: false }) }]
   }
 }
 

@@ -80,6 +80,12 @@ func (g *generator) query(outer []string, depth int) string {
 	switch form := g.IntN(14); {
 	case form == 0:
 		return "SELECT " + list(id, x, y, "'limit'") + body + " ORDER BY 2, 1, 3 LIMIT 2"
+	case form == 9: // Without a condition, the limit is certain to leave rows out.
+		return "SELECT " + list(id, x, y, "'limit'") + " FROM " + from + " ORDER BY 2, 1, 3 LIMIT 4"
+	case form == 10 && depth > 0:
+		alias := g.alias()
+		where := g.condition([]string{alias}, outer, depth-1)
+		return fmt.Sprintf("SELECT * FROM (%s) AS %s WHERE %s", g.query(nil, depth-1), alias, where)
 	case form == 1:
 		return "SELECT " + list("count(*)", x, "max("+y+")", "'group'") + body + " GROUP BY " + x
 	case form == 2:
