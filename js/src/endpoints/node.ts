@@ -1,5 +1,6 @@
 import { isEventStream, LIVE, markLive, markPlain, type ResponseHeaders } from './headers.js'
 import { intercept } from './intercept.js'
+import type { Recording } from './recording.js'
 import { getsTicket, type Registrar } from './registrar.js'
 
 type HeaderValue = number | string | readonly string[]
@@ -37,7 +38,7 @@ export function serveNode<T>(
     return respond()
   }
   return registrar.record((recording) => {
-    new HeldResponse(response, (status) => registrar.ticketOfResponse(recording, status)).install()
+    new HeldResponse(response, registrar, recording).install()
     return respond()
   })
 }
@@ -54,13 +55,15 @@ export function serveNode<T>(
  */
 class HeldResponse {
   readonly #response: OutgoingResponse
-  readonly #ticketOf: (status: number) => Promise<string | null>
+  readonly #registrar: Registrar
+  readonly #recording: Recording
   readonly #held: (() => unknown)[] = []
   #state: 'open' | 'holding' | 'ended' | 'passing' = 'open'
 
-  constructor(response: OutgoingResponse, ticketOf: (status: number) => Promise<string | null>) {
+  constructor(response: OutgoingResponse, registrar: Registrar, recording: Recording) {
     this.#response = response
-    this.#ticketOf = ticketOf
+    this.#registrar = registrar
+    this.#recording = recording
   }
 
   install(): void {
@@ -95,6 +98,7 @@ class HeldResponse {
       const waits = getsTicket(this.#response.statusCode) && !isEventStream(headersOf(this.#response))
       this.#state = waits ? 'holding' : 'passing'
       if (waits) this.#pretend('headersSent')
+      else this.#recording.close()
     }
     return this.#state !== 'passing'
   }
@@ -105,7 +109,7 @@ class HeldResponse {
     const headers = response.getHeaders()
     this.#state = 'ended'
     this.#pretend('writableEnded')
-    const ticket = await this.#ticketOf(statusCode)
+    const ticket = await this.#registrar.ticketOfResponse(this.#recording, statusCode)
 
     // Node would have rejected a second response, which a handler may have begun meanwhile.
     response.statusCode = statusCode

@@ -23,13 +23,11 @@ export class Registrar {
     return storage.run(recording, run, recording)
   }
 
-  /** Ends a recording, and returns the ticket for a response with a status. It never rejects. */
-  async ticketOfResponse(recording: Recording, status: number): Promise<string | null> {
+  /** Ends a recording, and returns the ticket for a response that gets one. It never rejects. */
+  ticketOfResponse(recording: Recording, status: number): Promise<string | null> {
     // A batch with status 207 has a rejected part.
     if (status === 207) recording.discard()
-    if (getsTicket(status)) return this.ticketOf(recording).catch(() => NO_TICKET)
-    recording.close()
-    return null
+    return this.ticketOf(recording).catch(() => NO_TICKET)
   }
 
   /**
