@@ -59,6 +59,9 @@ const schemaChanges = "docs/guides/schema-changes.md"
 // existingApp changes one application, and js/e2e/guide-existing-app.test.ts follows it.
 const existingApp = "docs/guides/existing-app.md"
 
+// liveEndpoints does the same, with js/e2e/guide-live-endpoints.test.ts.
+const liveEndpoints = "docs/guides/live-endpoints.md"
+
 // homePage is the first page of the site.
 const homePage = "site/home.md"
 
@@ -101,7 +104,7 @@ func examples(t *testing.T) (found []example) {
 func in(t *testing.T, languages string) (some []example) {
 	t.Helper()
 	for _, e := range examples(t) {
-		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.page != existingApp && e.page != mysqlPage && e.language != "" && strings.Contains(languages, e.language) {
+		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.page != existingApp && e.page != liveEndpoints && e.page != mysqlPage && e.language != "" && strings.Contains(languages, e.language) {
 			some = append(some, e)
 		}
 	}
@@ -125,7 +128,7 @@ func TestEveryExampleOfTheDocumentationIsKnown(t *testing.T) {
 		_, skipped := notRun[e.String()]
 		known := strings.Contains("go yaml sh sql ts tsx vue svelte "+frameworks, e.language) && e.language != ""
 		isDiagram := e.language == "mermaid"
-		if !skipped && !known && !isDiagram && e.page != schemaChanges && e.page != existingApp {
+		if !skipped && !known && !isDiagram && e.page != schemaChanges && e.page != existingApp && e.page != liveEndpoints {
 			t.Errorf("no test runs %s", e)
 		}
 		delete(left, e.String())

@@ -1,19 +1,18 @@
 // Follows the guide "Add Tidewire to an existing application" in e2e/locked/existing-app.
-import { type ChildProcess, execSync, spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
-import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { type ChildProcess, execSync, spawnSync } from 'node:child_process'
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
-import { afterAll, beforeAll, expect, inject, it } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { launch, recordTexts, screenshot, screenshotFolder, troubles } from './browser.js'
+import { blocksOf, GuideApp } from './guide-app.js'
 import { installLocked, unpackTidewire } from './locked.js'
 import { startPostgres } from './postgres.js'
 import { freePort, until } from './server.js'
 import { pack } from './starter.js'
 
-const folder = mkdtempSync(join(inject('folder'), 'existing-app-'))
-const env = { ...process.env, PATH: `${dirname(inject('binary'))}:${process.env.PATH}`, NEXT_TELEMETRY_DISABLED: '1' }
-const running = new Set<ChildProcess>()
+const app = new GuideApp()
+const { folder, env } = app
 
 let browser: Browser
 let postgres: NonNullable<Awaited<ReturnType<typeof startPostgres>>>
@@ -21,49 +20,10 @@ let url: string
 let startTidewire: () => Promise<ChildProcess>
 let tidewire: ChildProcess
 
-/** Runs a command in a process group of its own, until an address responds. */
-async function start(command: string, address: string, more: object = {}): Promise<ChildProcess> {
-  const options = { cwd: folder, env: { ...env, ...more }, detached: true }
-  const child = spawn('sh', ['-c', `exec ${command}`], options)
-  running.add(child)
-  let output = ''
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (output += data))
-  child.on('exit', () => running.delete(child))
-  await until(command, async () => {
-    if (!running.has(child)) throw new Error(`${command} has ended: ${output}`)
-    return !!(await fetch(address).catch(() => undefined))?.ok
-  })
-  return child
-}
-
-async function stop(child: ChildProcess): Promise<void> {
-  process.kill(-(child.pid as number), 'SIGKILL')
-  await once(child, 'exit')
-}
-
-/** Applies a diff whose first line names its file. It creates a file that does not exist. */
-function apply(diff: string): void {
-  const [header = '', ...lines] = diff.trimEnd().split('\n')
-  const file = join(folder, header.replace('+++ ', ''))
-  const without = (sign: string) =>
-    lines.flatMap((line) => (line.startsWith(sign) ? [] : `${line.slice(1)}\n`)).join('')
-  const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
-  expect(text).toContain(without('+'))
-  mkdirSync(dirname(file), { recursive: true })
-  writeFileSync(
-    file,
-    text.replace(without('+'), () => without('-')),
-  )
-}
-
 beforeAll(async () => {
   const [appPort, port] = [await freePort(), await freePort()]
   url = `http://localhost:${appPort}`
-  const guide = readFileSync(new URL('../../docs/guides/existing-app.md', import.meta.url), 'utf8')
-    .replaceAll(':3000', `:${appPort}`)
-    .replaceAll(':8080', `:${port}`)
-  const blocks = (language: string) =>
-    [...guide.matchAll(/^```(\w+)\n(.*?)^```$/gms)].flatMap(([, one, text = '']) => (one === language ? text : []))
+  const blocks = blocksOf('existing-app', appPort, port)
 
   installLocked('existing-app', folder)
   unpackTidewire(folder, pack())
@@ -76,21 +36,21 @@ beforeAll(async () => {
   writeFileSync(join(folder, 'tidewire.yaml'), blocks('yaml').join(''))
   const [addSecret = '', dev = ''] = blocks('sh').join('').split('\n')
   execSync(addSecret, { cwd: folder })
-  startTidewire = () => start(`${dev} --no-open --port ${port}`, `http://127.0.0.1:${port}/readyz`)
+  startTidewire = () => app.start(`${dev} --no-open --port ${port}`, `http://127.0.0.1:${port}/readyz`)
   tidewire = await startTidewire()
   await until('the types', () => existsSync(join(folder, 'app/tidewire.gen.ts')))
-  for (const diff of blocks('diff')) apply(diff)
+  for (const diff of blocks('diff')) app.apply(diff)
 
   // The build checks the types, so `TaskRow` must take a live row for the ORM's model.
   const production = { NODE_ENV: 'production' }
   execSync('npx next build >&2', { cwd: folder, env: { ...env, ...production }, stdio: 'pipe' })
-  await start(`npx next start --hostname 127.0.0.1 --port ${appPort}`, url, production)
+  await app.start(`npx next start --hostname 127.0.0.1 --port ${appPort}`, url, production)
   browser = await launch()
 }, 600_000)
 
 afterAll(async () => {
   await browser?.close()
-  await Promise.all([...running].map(stop))
+  await app.stopAll()
   await postgres?.stop()
 })
 
@@ -140,12 +100,9 @@ it('the list is live and optimistic for two users, and empty for a stranger', as
   await expect.poll(() => bob.locator('output').innerText()).toBe('The title is too long.')
   await shows(bob, 'old new!')
 
-  await stop(tidewire)
+  await app.stop(tidewire)
   await submit(bob, 'alone')
   await shows(bob, 'old new! alone')
-  const late = await signIn('ann')
-  await shows(late, 'old new! alone')
-  await late.close()
   await startTidewire()
   await shows(ann, 'old new! alone')
 

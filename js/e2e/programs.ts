@@ -33,8 +33,11 @@ const PROGRAMS = [
       'durable-chat',
       'filter-bar',
       'guide-existing-app',
+      'guide-live-endpoints',
       'guide-rules',
       'guide-schema-changes',
+      'live-endpoints',
+      'live-endpoints-drivers',
       'predictions',
       'quickstart',
       'recipes',
@@ -47,6 +50,7 @@ const PROGRAMS = [
   { name: 'nginx', installed: inPath('nginx'), files: ['events', 'fallback', 'sessions', 'stack', 'workspace'] },
   { name: 'php', installed: inPath('php'), files: ['dev', 'backend-languages'] },
   { name: 'python3', installed: inPath('python3'), files: ['dev', 'backend-languages'] },
+  { name: 'micromamba', installed: inPath('micromamba'), files: ['live-endpoints-drivers'] },
   { name: 'curl', installed: inPath('curl'), files: ['dev'] },
 ]
 
