@@ -20,7 +20,7 @@ export class Registrar {
   record<T>(run: (recording: Recording) => T): T {
     const { storage } = this.#context
     const recording = new Recording(storage.getStore())
-    return storage.run(recording, run, recording)
+    return storage.run(recording, () => run(recording))
   }
 
   /** Ends a recording, and returns the ticket for a response that gets one. It never rejects. */
