@@ -1613,6 +1613,7 @@ components:
         document: {type: string}
         stream: {type: string}
         object: {type: string}
+        ticket: {type: boolean, description: "It waits for the signal of a live endpoint."}
         queued: {type: integer}
         missed: {type: integer}
         behind: {type: boolean}
@@ -1771,7 +1772,7 @@ components:
       type: object
       properties:
         time: {type: string, format: date-time}
-        values: {type: object, additionalProperties: {type: number}, description: "connections, and per second: deliveries, dropped, reads, mutations, rejections."}
+        values: {type: object, additionalProperties: {type: number}, description: "connections, and per second: deliveries, dropped, reads, mutations, rejections. Where live endpoints are used, also their signals and lookups."}
     Finding:
       type: object
       properties:

@@ -321,7 +321,7 @@ func (n *Node) initClients() {
 		Door: n.door, Problems: n.problems, Logger: n.log, Sessions: ofSessions, Holders: n.holders,
 		Mutations: n.writes, Queries: n.queries, Cluster: n.cluster, Reload: o.Reload, Webhooks: n.webhooks, Documents: n.documents,
 		Streams: n.durable, Requests: n.requests, OptionalClaims: o.OptionalClaims, Profiling: o.Profiling, Activity: n.activity,
-		Committed: n.committed,
+		Committed: n.committed, Endpoints: n.endpoints,
 	})
 	n.acceptor = accept.New(accept.Config{
 		Door: n.door, Sessions: ofSessions, Documents: n.documents, Admin: n.admin, Problems: n.problems, Logger: n.log,

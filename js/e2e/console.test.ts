@@ -5,6 +5,9 @@ import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
+import { WebSocket } from 'ws'
+import { createClient } from '../src/index.js'
+import { whenChanged } from '../src/refetch/index.js'
 import { launch } from './browser.js'
 import { SECRET, sign } from './jwt.js'
 import { DemoServer, freePort } from './server.js'
@@ -29,13 +32,13 @@ const streams: IncomingMessage[] = []
 let server: DemoServer
 let browser: Browser
 
-async function post(path: string, token: string, body: object): Promise<void> {
+async function post(path: string, token: string, body: object): Promise<string> {
   const headers = {
     Authorization: `Bearer ${token}`,
     'Idempotency-Key': crypto.randomUUID(),
     'Content-Type': 'application/json',
   }
-  await (await fetch(`${server.url}/v1/${path}`, { method: 'POST', headers, body: JSON.stringify(body) })).text()
+  return (await fetch(`${server.url}/v1/${path}`, { method: 'POST', headers, body: JSON.stringify(body) })).text()
 }
 
 /** Subscribes as a client that does not read. */
@@ -243,6 +246,37 @@ describe('the console', { timeout: SLOW }, () => {
     await press(page, 'Find')
     await shows(page).toMatch(/Recently applied.*lead.*createIssue.*issue "4"/s)
     await inspect(page, 'applied')
+  })
+
+  it('shows live endpoints once they are used', async () => {
+    const page = await open(`${server.url}/console`)
+    await signIn(page, 'admin')
+    await shows(page).toContain('Deliveries/s')
+    expect(await page.innerText('main')).not.toContain('Endpoint')
+
+    const statements = [{ sql: 'SELECT * FROM users' }, { sql: 'SELECT plan_of(?)', params: ['lead'] }]
+    const register = async () => JSON.parse(await post('tickets', key('backend'), { age_ms: 0, statements }))
+    await expect.poll(async () => (await register()).whole, PATIENT).toHaveLength(1)
+    await shows(page).toMatch(/ENDPOINT_TABLE_WHOLE\s+An endpoint reads \S*users .*select its rows by an equality/s)
+    await shows(page).toMatch(/ENDPOINT_TIMED\s+Pages refetch .* plan_of.*Read those tables in the statement/s)
+
+    await page.evaluate(() => location.assign('#/actors/visitor'))
+    await press(page, 'Start trace')
+    await shows(page).toContain('Recording')
+    const client = createClient({ url: `${server.url}/v1/socket`, token: sign({ sub: 'visitor' }), WebSocket })
+    onTestFinished(() => client.close())
+    const keyed = { age_ms: 0, statements: [{ sql: 'SELECT * FROM users WHERE id = ?', params: ['nobody'] }] }
+    for (const { ticket } of [await register(), JSON.parse(await post('tickets', key('backend'), keyed))]) {
+      onTestFinished(whenChanged(client, ticket, () => {}))
+    }
+    sql("UPDATE users SET name = 'Lead' WHERE id = 'lead'")
+    await shows(page).toMatch(/Live endpoint\s+ticket.*changed \(ticket\).*subscribe \(ticket\)/s)
+    expect(await page.locator('main a[href^="#/queries"]').count()).toBe(0)
+    await inspect(page, 'tickets')
+    await follow(page, 'Overview')
+    await page.getByRole('img', { name: /^Endpoint signals\/s, peak (?!0$)/ }).waitFor()
+    await shows(page).toContain('Endpoint lookups/s')
+    await inspect(page, 'endpoints')
   })
 
   it('signs in once with a link, and explains a rejected token', async () => {

@@ -25,6 +25,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/cluster"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
+	"github.com/tidewire/tidewire/internal/node/endpoints"
 	"github.com/tidewire/tidewire/internal/node/mutations"
 	"github.com/tidewire/tidewire/internal/node/queries"
 	"github.com/tidewire/tidewire/internal/node/requests"
@@ -43,8 +44,9 @@ type Config struct {
 	// Holders have all connected clients. The first is Sessions.
 	Holders   clients.Holders
 	Mutations *mutations.Mutations
-	Queries   *queries.Queries // nil without a database
-	Cluster   *cluster.Cluster // nil for a single node
+	Queries   *queries.Queries   // nil without a database
+	Endpoints *endpoints.Service // nil without a database
+	Cluster   *cluster.Cluster   // nil for a single node
 	Webhooks  *webhooks.Service
 	Committed *committed.Service
 	Documents *documents.Service

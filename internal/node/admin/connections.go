@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/node/clients"
+	"github.com/tidewire/tidewire/internal/node/endpoints"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -42,6 +43,8 @@ type Connection struct {
 // Subscription is a subscription of a [Connection].
 type Subscription struct {
 	clients.Subscription
+	// Ticket says that it waits for the signal of a live endpoint. It then has no name.
+	Ticket        bool     `json:"ticket,omitempty"`
 	MissingClaims []string `json:"missingClaims,omitempty"`
 	// ShownInput and AsActor are for the roles that may read rows: see [API.asActor].
 	ShownInput string `json:"input,omitempty"`
@@ -81,7 +84,11 @@ func (a *API) describe(holder int, from clients.Connection) Connection {
 		c.SlowAt = a.slow.at(from.Serial)
 	}
 	for _, s := range from.Subscriptions {
-		c.Subscriptions = append(c.Subscriptions, Subscription{Subscription: s})
+		described := Subscription{Subscription: s}
+		if s.Query == endpoints.Name {
+			described = Subscription{Ticket: true}
+		}
+		c.Subscriptions = append(c.Subscriptions, described)
 	}
 	return c
 }

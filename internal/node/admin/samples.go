@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -35,6 +36,13 @@ func (a *API) totals() map[string]uint64 {
 	if a.Queries != nil {
 		totals["reads"] = a.Queries.Stats().Selects
 	}
+	if a.Endpoints != nil {
+		// In a cluster, a node may signal tickets without having issued any.
+		if s := a.Endpoints.Stats(); s.Tickets+s.Subscriptions+s.Signals > 0 {
+			totals["signals"] = uint64(s.Signals)
+			totals["lookups"] = uint64(s.Lookups)
+		}
+	}
 	return totals
 }
 
@@ -66,12 +74,16 @@ func (a *API) listSamples(r *http.Request) (any, error) {
 	local := slices.Clone(a.samples.list)
 	a.samples.mu.Unlock()
 	l := gather(a, r, local)
-	l.Items = merge(l.Items, func(s Sample) int64 { return s.Time.Unix() }, func(into *Sample, from Sample) {
-		sum := map[string]float64{}
-		for name, value := range into.Values {
-			sum[name] = value + from.Values[name]
-		}
-		into.Values = sum
-	})
+	l.Items = merge(l.Items, func(s Sample) int64 { return s.Time.Unix() }, (*Sample).add)
 	return l, nil
+}
+
+// add adds another node's values, including those that only one of the nodes has.
+func (s *Sample) add(other Sample) {
+	sum := map[string]float64{}
+	maps.Copy(sum, s.Values)
+	for name, value := range other.Values {
+		sum[name] += value
+	}
+	s.Values = sum
 }

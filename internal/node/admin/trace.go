@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/base/activity"
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/node/endpoints"
 	"github.com/tidewire/tidewire/internal/node/protocol/dialect"
 	"github.com/tidewire/tidewire/internal/node/session"
 	"github.com/tidewire/tidewire/wire"
@@ -103,9 +104,17 @@ func (o observer) event(s *session.Session, typ, name string) Event {
 	return Event{Type: typ, Name: name, Actor: s.Actor().ID, Connection: o.id(sessionHolder, s.Conn().ID())}
 }
 
+// nameIn returns what a command is about. It never returns a ticket, which is a permission.
+func nameIn(c wire.Command) string {
+	if c.Ticket != "" {
+		return endpoints.Name
+	}
+	return cmp.Or(c.Query, c.Channel)
+}
+
 func (o observer) Received(s *session.Session, c wire.Command) {
 	if o.traced(s) {
-		e := o.event(s, c.Type, cmp.Or(c.Query, c.Channel))
+		e := o.event(s, c.Type, nameIn(c))
 		e.Bytes = len(c.Data) + len(c.Input)
 		o.traces.log.add(e)
 	}
@@ -119,7 +128,9 @@ func (o observer) Sent(s *session.Session, said dialect.Said) {
 	case wire.Welcome:
 		o.traces.log.add(o.event(s, wire.TypeWelcome, ""))
 	case wire.Reply:
-		if said.Code == "" { // Rejected records the others
+		if said.Type == wire.TypeChanged { // Its subscription has already ended.
+			o.traces.log.add(o.event(s, said.Type, endpoints.Name))
+		} else if said.Code == "" { // Rejected records the others
 			o.traces.log.add(o.event(s, said.Type, cmp.Or(said.Channel, s.QueryName(said.SID))))
 		}
 	}
@@ -127,7 +138,7 @@ func (o observer) Sent(s *session.Session, said dialect.Said) {
 
 func (o observer) Rejected(s *session.Session, c wire.Command, err error) {
 	if !access.Trusted(s.Actor()) { // an operator's tail is not the actor's doing
-		o.rejections.add(o.event(s, c.Type, cmp.Or(c.Query, c.Channel)).failed(err))
+		o.rejections.add(o.event(s, c.Type, nameIn(c)).failed(err))
 	}
 }
 

@@ -35,7 +35,7 @@ function SubscriptionState({ of }: { of: Subscription }) {
   return of.behind ? <Badge tone="warning">catching up</Badge> : '–'
 }
 
-const KINDS = ['channel', 'query', 'document', 'stream', 'object'] as const
+const KINDS = ['channel', 'query', 'document', 'stream', 'object', 'ticket'] as const
 
 const kindOf = (subscription: Subscription) => KINDS.find((kind) => subscription[kind] !== undefined)
 
@@ -48,6 +48,7 @@ function SubscriptionName({ of }: { of: Subscription }) {
       </span>
     )
   if (of.channel) return <Link to="channels" name={of.channel} />
+  if (of.ticket) return 'Live endpoint'
   return of.document ?? of.stream ?? of.object
 }
 

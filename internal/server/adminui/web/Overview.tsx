@@ -10,6 +10,9 @@ const SERIES = {
   reads: 'Database reads/s',
   mutations: 'Mutations/s',
   rejections: 'Rejections/s',
+  // Samples have these only where live endpoints are used.
+  signals: 'Endpoint signals/s',
+  lookups: 'Endpoint lookups/s',
 }
 
 function Chart({ name, title, samples }: { name: string; title: string; samples: Sample[] }) {
@@ -91,9 +94,11 @@ export function Overview() {
       <Loaded list={samples} empty="Charts appear after the first sample, within 5 seconds.">
         {(items) => (
           <div className="charts">
-            {Object.entries(SERIES).map(([name, title]) => (
-              <Chart key={name} name={name} title={title} samples={items} />
-            ))}
+            {Object.entries(SERIES)
+              .filter(([name]) => items.some((sample) => name in sample.values))
+              .map(([name, title]) => (
+                <Chart key={name} name={name} title={title} samples={items} />
+              ))}
           </div>
         )}
       </Loaded>

@@ -40,6 +40,7 @@ export interface Subscription {
   document?: string
   stream?: string
   object?: string
+  ticket?: true
   queued: number
   missed: number
   behind: boolean
