@@ -5,7 +5,6 @@ import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
-import { WebSocket } from 'ws'
 import { createClient } from '../src/index.js'
 import { whenChanged } from '../src/refetch/index.js'
 import { launch } from './browser.js'
@@ -263,7 +262,7 @@ describe('the console', { timeout: SLOW }, () => {
     await page.evaluate(() => location.assign('#/actors/visitor'))
     await press(page, 'Start trace')
     await shows(page).toContain('Recording')
-    const client = createClient({ url: `${server.url}/v1/socket`, token: sign({ sub: 'visitor' }), WebSocket })
+    const client = createClient({ url: `${server.url}/v1/socket`, token: sign({ sub: 'visitor' }), transports: ['stream'] })
     onTestFinished(() => client.close())
     const keyed = { age_ms: 0, statements: [{ sql: 'SELECT * FROM users WHERE id = ?', params: ['nobody'] }] }
     for (const { ticket } of [await register(), JSON.parse(await post('tickets', key('backend'), keyed))]) {
