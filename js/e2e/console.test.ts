@@ -262,7 +262,11 @@ describe('the console', { timeout: SLOW }, () => {
     await page.evaluate(() => location.assign('#/actors/visitor'))
     await press(page, 'Start trace')
     await shows(page).toContain('Recording')
-    const client = createClient({ url: `${server.url}/v1/socket`, token: sign({ sub: 'visitor' }), transports: ['stream'] })
+    const client = createClient({
+      url: `${server.url}/v1/socket`,
+      token: sign({ sub: 'visitor' }),
+      transports: ['stream'],
+    })
     onTestFinished(() => client.close())
     const keyed = { age_ms: 0, statements: [{ sql: 'SELECT * FROM users WHERE id = ?', params: ['nobody'] }] }
     for (const { ticket } of [await register(), JSON.parse(await post('tickets', key('backend'), keyed))]) {
