@@ -29,6 +29,8 @@ type draft struct {
 	tables *tables
 	schema *schema
 
+	// isPending means that a table is not described yet, so that others may lack their keys.
+	isPending bool
 	life      time.Duration
 	watches   map[string]*draftWatch // by the encoding of their paths
 	whole     map[row.Name]finding.Finding
@@ -71,6 +73,7 @@ func (d *draft) addName(name row.Name) {
 	waited := d.tables.want(name)
 	switch known := d.schema.byName[name]; {
 	case known == nil:
+		d.isPending = true
 		d.life = min(d.life, max(waited, pendingLife), timedLife)
 	case known.hasTwins && name.Schema == "":
 		d.addTimed(twinsFinding(name.Table))

@@ -50,6 +50,20 @@ func TestTheLifeOfATicket(t *testing.T) {
 	}
 }
 
+func TestATableThatWaitsForAnotherIsNoFinding(t *testing.T) {
+	t.Parallel()
+	for sql, want := range map[string]int{
+		"SELECT * FROM tasks": 1,
+		"SELECT * FROM tasks WHERE team_id IN (SELECT team_id FROM members WHERE id = 1)": 0,
+	} {
+		s, body := withTables(), fmt.Sprintf(`{"age_ms": 0, "statements": [{"sql": %q}]}`, sql)
+		s.Register(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)))
+		if got := s.Findings(); len(got) != want {
+			t.Errorf("%s has the findings %v", sql, got)
+		}
+	}
+}
+
 // BenchmarkRegister has requests of five statements. mysql2 puts the values into the text, so that
 // no plan is used twice.
 func BenchmarkRegister(b *testing.B) {

@@ -69,14 +69,16 @@ type notes struct {
 
 const maxNotes = 200
 
-func (n *notes) add(f finding.Finding) {
+func (n *notes) add(findings ...finding.Finding) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.seen == nil {
 		n.seen = map[finding.Finding]time.Time{}
 	}
-	if _, isKnown := n.seen[f]; isKnown || len(n.seen) < maxNotes {
-		n.seen[f] = time.Now()
+	for _, f := range findings {
+		if _, isKnown := n.seen[f]; isKnown || len(n.seen) < maxNotes {
+			n.seen[f] = time.Now()
+		}
 	}
 }
 

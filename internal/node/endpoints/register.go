@@ -68,18 +68,16 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	head := s.clock.ticket(age + time.Since(received))
 	key, _ := auth.Token(r)
 	sealed := d.seal(s.sealer, head, key)
-	rest.Answer(w, response{
-		Ticket: sealed,
-		Whole:  s.report(slices.Collect(maps.Values(d.whole))),
-		Timed:  s.report(d.timed),
-	})
+	whole := slices.Collect(maps.Values(d.whole))
+	if !d.isPending {
+		s.notes.add(slices.Concat(whole, d.timed)...)
+	}
+	rest.Answer(w, response{Ticket: sealed, Whole: subjectsOf(whole), Timed: subjectsOf(d.timed)})
 }
 
-// report shows some findings to operators, and returns their sorted subjects.
-func (s *Service) report(findings []finding.Finding) []string {
+func subjectsOf(findings []finding.Finding) []string {
 	subjects := []string{}
 	for _, f := range findings {
-		s.notes.add(f)
 		subjects = append(subjects, f.Subject)
 	}
 	slices.Sort(subjects)
