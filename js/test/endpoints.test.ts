@@ -40,6 +40,20 @@ const ticket = async () => (await live.track(() => live.record('select 1'))).tic
 const sqlOf = (post = posts[0]) => post?.statements.map(({ sql }) => sql)
 
 describe('a registration', () => {
+  it("has its own statement, although a loader like Prisma's merges the calls of one tick", async () => {
+    let waiting: number[] = []
+    async function findUnique(id: number) {
+      waiting.push(id)
+      await new Promise((resolve) => process.nextTick(resolve))
+      if (waiting.length) live.record(`select ${waiting}`)
+      waiting = []
+    }
+    const handler = live(() => findUnique(3).then(() => new Response()))
+    const request = new Request('http://app.test', { headers: LIVE })
+    await Promise.all([live.track(() => findUnique(1)), live.track(() => findUnique(2)), handler(request)])
+    expect(posts.map((post) => sqlOf(post)?.join()).sort()).toEqual(['select 1', 'select 2', 'select 3'])
+  })
+
   it('has the key, each statement once, and the age with the timeout', async () => {
     live.record('outside')
     const result = await live.track(async () => {

@@ -9,7 +9,7 @@ export async function serveFetch(
 ): Promise<Response> {
   if (request.method !== 'GET') return respond()
   if (!request.headers.has(LIVE)) return plain(await respond())
-  return registrar.record(async (recording) => {
+  return registrar.recordApart(async (recording) => {
     try {
       const response = await respond()
       if (!getsTicket(response.status) || isEventStream(response.headers)) return response

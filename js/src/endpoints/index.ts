@@ -65,7 +65,7 @@ export function liveEndpoints({ url = '', key = '', timeoutMs = 250 }: LiveEndpo
     trace: (driver) => tracer.trace(driver),
     record: (sql, params) => tracer.record([sql, params]),
     track: (read) =>
-      registrar.record(async (recording) => {
+      registrar.recordApart(async (recording) => {
         try {
           const value = await read()
           return { value, ticket: await registrar.ticketOf(recording) }

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import { attempt, type Endpoint, objectOf, type Reply } from '../server/request.js'
 import { type Context, warnOnce } from './context.js'
 import { Recording } from './recording.js'
@@ -21,6 +22,16 @@ export class Registrar {
     const { storage } = this.#context
     const recording = new Recording(storage.getStore())
     return storage.run(recording, () => run(recording))
+  }
+
+  /**
+   * Is `record` in a task of its own. Prisma merges the `findUnique` calls of one tick, and runs them
+   * for the first caller. Requests share a tick when they have all waited for a module to load, and
+   * so do the components of a page.
+   */
+  async recordApart<T>(run: (recording: Recording) => Promise<T>): Promise<T> {
+    await setImmediate()
+    return this.record(run)
   }
 
   /** Ends a recording, and returns the ticket for a response that gets one. It never rejects. */
