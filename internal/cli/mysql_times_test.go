@@ -44,7 +44,7 @@ func mustMutate(t *testing.T, s *running, name, input string) string {
 }
 
 const timesSchema = `CREATE TABLE times (id int PRIMARY KEY, stamp timestamp NULL, plain datetime,
-	note text, made datetime(3) DEFAULT CURRENT_TIMESTAMP(3), KEY (stamp))`
+	note text, amount decimal(8, 2), made datetime(3) DEFAULT CURRENT_TIMESTAMP(3), KEY (stamp))`
 
 const timesYAML = `
 auth: {jwt: {secret: ` + jwtSecret + `}}
@@ -72,6 +72,10 @@ mutations:
   - {name: lax, guard: public, sql: ["INSERT IGNORE INTO times (id, stamp) VALUES (2, $at)"]}
   - {name: purge, guard: public, sql: ["DELETE FROM times WHERE plain > $at"]}
   - {name: note, guard: public, sql: ["UPDATE times SET note = $at WHERE plain IS NOT NULL"]}
+  - name: count
+    guard: public
+    sql: ["UPDATE times SET note = $at", "UPDATE times SET note = concat('rows ', ROW_COUNT())"]
+  - {name: round, guard: public, sql: ["UPDATE times SET note = $at, amount = 1 / 3"]}
 `
 
 // Only MySQL says where a statement takes a time. MariaDB's write is refused instead.
@@ -88,11 +92,13 @@ func checkUndeclaredTimes(t *testing.T, db *mysqlApp) {
 		{"lax", "2027-06-01 14:00:00+02:00", ",2|2027-06-01 12:00:00"},
 		{"purge", "2027-06-01T12:00:00-02:00", ""},
 		{"note", "2027-06-01T12:00:00+02:00", "|2027-06-01T12:00:00+02:00"},
+		{"round", "2027-06-01T12:00:00+02:00", "|2027-06-01T12:00:00+02:00"},
+		{"count", "2027-06-01T12:00:00+02:00", "|rows 1"},
 	} {
 		db.exec("DELETE FROM times; INSERT INTO times (id, plain) VALUES (1, '2027-06-01 13:00:00')")
 		code, body := callAPI(t, "POST", s.url+"/v1/mutations/"+c.name, token(t, "1", nil),
 			rand.Text(), `{"input":{"at":"`+c.at+`"}}`)
-		if isMariaDB && c.name != "note" {
+		if isMariaDB && !strings.HasPrefix(c.want, "|") {
 			wantInText(t, body, "type: timestamptz")
 			c.want = ""
 		} else if code != 200 {

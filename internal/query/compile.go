@@ -466,7 +466,7 @@ func (c *compiler) in(t syntax.Test, not bool) *node {
 		mayBeTime := o.Kind == syntax.IsParam || o.Kind == syntax.IsString
 		column := *c.q.terms[t.Left.Term].Column
 		isTime := timeformat.IsDeclared(column) ||
-			o.Kind == syntax.IsParam && c.isDeclaredTime(arg{param: o.Text})
+			o.Kind == syntax.IsParam && c.q.isDeclaredTime(arg{param: o.Text})
 		return mayBeTime && isDynamic(column.Type) && isTime
 	})
 	if byColumn || hasInstant { // x IN (a, 1) is x = a OR x = 1

@@ -147,10 +147,10 @@ func (w *writer) table(s *source) {
 	}
 	q, lock, single := w.q, w.lock, w.single
 	w.q, w.lock, w.single = s.derived.owner, false, false
-	var inputs []int
-	sql := w.captured(func() { inputs = w.derived(s.derived) })
+	var inputs, times []int
+	sql := w.captured(func() { inputs, times = w.derived(s.derived) })
 	if w.q.dialect().DynamicTypes {
-		rewritten := CompareInstants(Statement{sql, w.args}, inputs, s.derived.tables)
+		rewritten := CompareInstants(Statement{sql, w.args}, inputs, s.derived.tables, times...)
 		if rewritten.SQL != sql {
 			sql, w.args = withColumnNames(rewritten.SQL, s.table.Columns), rewritten.Args
 		}
@@ -173,7 +173,8 @@ func withColumnNames(sql string, columns []row.Column) string {
 }
 
 // derived writes a SELECT, and returns the positions of its own parameters among the arguments.
-func (w *writer) derived(d *derived) (inputs []int) {
+// times has those that are declared as times.
+func (w *writer) derived(d *derived) (inputs, times []int) {
 	placeholders := map[*sqlParam]string{}
 	for i, part := range d.sql {
 		switch part := part.(type) {
@@ -189,13 +190,16 @@ func (w *writer) derived(d *derived) (inputs []int) {
 				if len(w.args) > position {
 					inputs = append(inputs, position)
 				}
+				if len(w.args) > position && d.owner.isDeclaredTime(part.arg) {
+					times = append(times, position)
+				}
 			}
 			w.text(placeholders[part])
 		default:
 			w.fragments(d.sql[i : i+1])
 		}
 	}
-	return inputs
+	return inputs, times
 }
 
 func (w *writer) sqlParam(p *sqlParam) {

@@ -22,8 +22,9 @@ import (
 // either side runs as it is written. So does one whose values have the form of its input.
 
 // CompareInstants rewrites a statement for SQLite. inputs are the positions of the arguments that
-// may be times. A column that none of the tables describes may hold anything.
-func CompareInstants(s Statement, inputs []int, tables []*row.Table) Statement {
+// may be times, and declared those that are declared as times. A column that none of the tables
+// describes may hold anything.
+func CompareInstants(s Statement, inputs []int, tables []*row.Table, declared ...int) Statement {
 	if !HasTimes(s, inputs) {
 		return s
 	}
@@ -32,6 +33,9 @@ func CompareInstants(s Statement, inputs []int, tables []*row.Table) Statement {
 		texts[strconv.Itoa(i+1)], _ = s.Args[i].(string)
 	}
 	r := &timeRewriter{tokens: lexNumbered(s.SQL), texts: texts, tables: tables}
+	for _, i := range declared {
+		r.declared = append(r.declared, strconv.Itoa(i+1))
+	}
 	r.w = &writer{q: &Query{Table: &row.Table{Engine: row.SQLite}}, args: slices.Clone(s.Args)}
 	r.w.q.Definition.Limit = bit(r.tokens.has("limit")) // It decides the ranges.
 	copied := 0
@@ -74,6 +78,8 @@ type timeRewriter struct {
 	tokens numberedText
 	texts  map[string]string // the inputs that are texts, by their number
 	tables []*row.Table
+	// declared has the numbers of the inputs that are declared as times.
+	declared []string
 }
 
 // condition returns new SQL for the condition that begins at a token, and the index after that
@@ -124,13 +130,20 @@ func (r *timeRewriter) compared(left numberedText, o op, right numberedText) str
 	asWritten := column + operators[o] + right.String()
 	n := r.leaf(left, o)
 	at, isInstant := r.instantOf(n, text)
-	if !isInstant {
+	isRange := o >= opLt && o <= opGe
+	if !isInstant || !isRange && !r.mayEqual(n, right.param()) {
 		return asWritten
 	}
 	instants := r.w.instantTest(n, n.timeInput.clock, column, at, at)
 	test := "CASE WHEN " + r.comparesAsText(column, text, at) + " THEN " + asWritten +
 		" ELSE coalesce(" + instants + ", " + asWritten + ") END"
 	return r.w.withinRanges(n, n.timeInput.clock, column, at, test)
+}
+
+// mayEqual reports whether an equality takes an input for an instant. As in a condition, the column
+// or the input must be declared as a time, because most integers are ids.
+func (r *timeRewriter) mayEqual(n *node, param string) bool {
+	return !n.timeInput.holdsOthers || slices.Contains(r.declared, param)
 }
 
 // comparesAsText returns the condition that a value has the form of an input, or a date that is
@@ -149,7 +162,7 @@ func (r *timeRewriter) member(left, list numberedText) string {
 	for _, param := range list.listedParams() {
 		for _, text := range itemsOf(r.texts[param]) {
 			at, isInstant := r.instantOf(n, text)
-			if isInstant && at.Equal(at.Truncate(time.Millisecond)) {
+			if isInstant && r.mayEqual(n, param) && at.Equal(at.Truncate(time.Millisecond)) {
 				instants = append(instants, at.UnixMilli())
 			}
 		}

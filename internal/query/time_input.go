@@ -46,7 +46,7 @@ func (c *compiler) withInstants(n *node) *node {
 		n.arg.value = asDay(n.arg.value)
 		n.arg.isDay = true
 		return n
-	case !timeformat.IsDeclared(column) && !c.isDeclaredTime(n.arg): // Most integers are no times.
+	case !timeformat.IsDeclared(column) && !c.q.isDeclaredTime(n.arg): // Most integers are no times.
 		return n
 	case n.op == opEq, n.op == opNe:
 		c.takeInstants(n)
@@ -77,14 +77,14 @@ func (c *compiler) mayBeInstant(col int, a arg) bool {
 	return isInput || isOfFilter || strings.HasPrefix(a.param, actorPrefix)
 }
 
-func (c *compiler) isDeclaredTime(a arg) bool {
-	return slices.Contains([]string{"timestamp", "timestamptz"}, c.q.Definition.Input[a.param].Type)
+func (q *Query) isDeclaredTime(a arg) bool {
+	return slices.Contains([]string{"timestamp", "timestamptz"}, q.Definition.Input[a.param].Type)
 }
 
 func (c *compiler) timeInputOf(column row.Column, a arg) *timeInput {
 	t := newTimeInput(column)
 	t.denies = c.denies && !strings.HasPrefix(a.param, instantPrefix)
-	t.takesZoneless = t.takesZoneless || c.isDeclaredTime(a)
+	t.takesZoneless = t.takesZoneless || c.q.isDeclaredTime(a)
 	return t
 }
 

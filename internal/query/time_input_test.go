@@ -128,6 +128,21 @@ func TestStatementComparesInstants(t *testing.T) {
 	}
 }
 
+// Otherwise a time would pass a check of the input, and still find the row with the id 1.
+func TestStatementTakesNoTimeForAnID(t *testing.T) {
+	t.Parallel()
+	db, tab, _ := timesTable(t, "INTEGER", "(1)")
+	for _, condition := range []string{"c = ?1", "c IN (?1)", "c IS ?1", "NOT c <> ?1"} {
+		s := query.Statement{SQL: "(" + condition + ")", Args: []any{"1970-01-01T00:00:01Z"}}
+		if got := db.truths(t, query.CompareInstants(s, []int{0}, []*row.Table{tab})); got != "f" {
+			t.Errorf("%s = %s for an undeclared input", condition, got)
+		}
+		if got := db.truths(t, query.CompareInstants(s, []int{0}, []*row.Table{tab}, 0)); got != "t" {
+			t.Errorf("%s = %s for an input that is declared as a time", condition, got)
+		}
+	}
+}
+
 func TestStatementKeepsMicrosecondsAndItsIndex(t *testing.T) {
 	t.Parallel()
 	for _, declared := range []string{"TEXT", "INTEGER", "DATETIME"} {

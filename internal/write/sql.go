@@ -129,7 +129,7 @@ func (w *Write) runSQL(ctx context.Context, tx Tx, in input) ([]json.RawMessage,
 		if err != nil {
 			return nil, invalid(w.name, err)
 		}
-		bound, err := w.withStoredTimes(ctx, tx, s, args)
+		bound, err := w.withStoredTimes(ctx, tx, s, args, in.declared.Rules)
 		if err != nil {
 			return nil, err
 		}

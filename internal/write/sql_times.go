@@ -12,24 +12,28 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/write/inputs"
 )
 
 // withStoredTimes makes a statement for SQLite store and compare its times as a declared write
 // does. That applies to a bare parameter. A named format of $now stays as it is.
 func (w *Write) withStoredTimes(
-	ctx context.Context, tx Tx, s *statement, args []any,
+	ctx context.Context, tx Tx, s *statement, args []any, rules inputs.Rules,
 ) (query.Statement, error) {
 	bound := query.Statement{SQL: s.sql, Args: args}
 	if !w.dialect().DynamicTypes {
 		return bound, nil
 	}
-	var inputs []int
+	var mayBeTimes, declared []int
 	for i, name := range s.params {
 		if name == now || !timeformat.IsNow(name) {
-			inputs = append(inputs, i)
+			mayBeTimes = append(mayBeTimes, i)
+		}
+		if rule := rules.Find(name); name == now || rule != nil && rule.Type == "timestamptz" {
+			declared = append(declared, i)
 		}
 	}
-	if !query.HasTimes(bound, inputs) {
+	if !query.HasTimes(bound, mayBeTimes) {
 		return bound, nil
 	}
 	o := outlineOf(s.sql, sqltext.SQLite)
@@ -41,7 +45,7 @@ func (w *Write) withStoredTimes(
 		text, _ := args[store.arg].(string)
 		_, isTime := timeformat.ParseZoneless(text)
 		c := table.Columns[store.column]
-		if !isTime || !slices.Contains(inputs, store.arg) || timeformat.Of(c) == timeformat.Auto {
+		if !isTime || !slices.Contains(mayBeTimes, store.arg) || timeformat.Of(c) == timeformat.Auto {
 			continue
 		}
 		sample, err := timeformat.Stored(ctx, tx, table, store.column)
@@ -56,7 +60,7 @@ func (w *Write) withStoredTimes(
 		placeholder := w.dialect().Placeholder(len(bound.Args))
 		bound.SQL = bound.SQL[:store.from] + placeholder + bound.SQL[store.to:]
 	}
-	return query.CompareInstants(bound, inputs, []*row.Table{table}), nil
+	return query.CompareInstants(bound, mayBeTimes, []*row.Table{table}, declared...), nil
 }
 
 // storedTime returns a parameter that is a time in the format of a column's rows, or else in that

@@ -13,6 +13,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/client"
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/mutation"
 	"github.com/tidewire/tidewire/wire"
@@ -42,10 +43,12 @@ func (tx *writeTx) executeWithOffsets(
 		result, err := p.ExecContext(ctx, args...)
 		warnings, failure := texts(ctx, tx.conn, "SHOW WARNINGS")
 		for _, w := range warnings {
-			if w[1] == "1265" || w[1] == "1292" { // A value was cut, or is no valid time.
+			// A value was cut, or is no valid time. Rounding a number is only a note.
+			if w[0] != "Note" && (w[1] == "1265" || w[1] == "1292") {
 				return nil, errOffset(args[slices.IndexFunc(args, hasOffset)])
 			}
 		}
+		tx.overshadowed = result
 		return result, cmp.Or(err, failure)
 	}
 	streams := tx.d.feed.streams.Load() // Each migration of a followed table begins a new one.
@@ -71,6 +74,18 @@ func (tx *writeTx) executeWithOffsets(
 		args[i] = tx.d.zones.argument(at)
 	}
 	return p.ExecContext(ctx, args...)
+}
+
+// withRowCount puts a result's number of rows in place of each ROW_COUNT() of a statement.
+func withRowCount(statement string, previous sql.Result) string {
+	count, _ := previous.RowsAffected() // The driver has it in memory.
+	tokens := sqltext.Significant(statement, sqltext.SQLite)
+	for i := len(tokens) - 3; i >= 0; i-- {
+		if tokens[i].Is("row_count") && tokens[i+1].Is("(") {
+			statement = fmt.Sprint(statement[:tokens[i].Pos], count, statement[tokens[i+2].End():])
+		}
+	}
+	return statement
 }
 
 func errOffset(text any) error {

@@ -29,6 +29,8 @@ type writeTx struct {
 	ended error
 	// rejected is the last statement that has failed.
 	rejected string
+	// overshadowed is the last result, if a SHOW WARNINGS has reset its ROW_COUNT().
+	overshadowed sql.Result
 
 	claimed  string            // the condition that finds the claimed key
 	keep     string            // the statement that stores the answer
@@ -157,6 +159,10 @@ func (tx *writeTx) Run(ctx context.Context, statement string, args []any) (found
 }
 
 func (tx *writeTx) execute(ctx context.Context, statement string, args []any) (sql.Result, error) {
+	if tx.overshadowed != nil {
+		statement = withRowCount(statement, tx.overshadowed)
+		tx.overshadowed = nil
+	}
 	if len(args) == 0 { // A savepoint cannot be prepared.
 		text, _ := rewrite(statement, tx.d.config.DBName)
 		return tx.conn.ExecContext(ctx, text)
