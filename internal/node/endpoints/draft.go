@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
@@ -35,7 +34,8 @@ type draft struct {
 	watches   map[string]*draftWatch // by the encoding of their paths
 	whole     map[row.Name]finding.Finding
 	timed     []finding.Finding
-	ownWrites map[row.Name]ownWrite
+	read      map[row.Name]*row.Table
+	writes    []*analysis.Write
 }
 
 type draftWatch struct {
@@ -46,7 +46,7 @@ type draftWatch struct {
 func newDraft(t *tables) *draft {
 	return &draft{
 		tables: t, schema: t.current(), life: fullLife, watches: map[string]*draftWatch{},
-		whole: map[row.Name]finding.Finding{}, ownWrites: map[row.Name]ownWrite{},
+		whole: map[row.Name]finding.Finding{}, read: map[row.Name]*row.Table{},
 	}
 }
 
@@ -62,7 +62,7 @@ func (d *draft) add(sql string, params []any) {
 		d.life = min(d.life, clockLife)
 	}
 	if plan.Write != nil {
-		d.addWrite(plan.Write)
+		d.writes = append(d.writes, plan.Write)
 	}
 	for _, w := range plan.Bind(params) {
 		d.addWatch(w)
@@ -70,6 +70,9 @@ func (d *draft) add(sql string, params []any) {
 }
 
 func (d *draft) addName(name row.Name) {
+	if table := d.schema.table(name); table != nil {
+		d.read[table.Name] = table.Table
+	}
 	waited := d.tables.want(name)
 	switch known := d.schema.byName[name]; {
 	case known == nil:
@@ -87,24 +90,6 @@ func (d *draft) addTimed(why finding.Finding) {
 	if !slices.Contains(d.timed, why) {
 		d.timed = append(d.timed, why)
 	}
-}
-
-func (d *draft) addWrite(w *analysis.Write) {
-	table := d.schema.table(w.Name)
-	if table == nil { // No request reads it.
-		return
-	}
-	written := d.ownWrites[table.Name]
-	written.inserts = written.inserts || w.Inserts
-	for _, c := range table.Columns {
-		isSet := slices.ContainsFunc(w.Columns, func(name string) bool {
-			return name == c.Name || table.Column(name) < 0 && strings.EqualFold(name, c.Name)
-		})
-		if isSet && !slices.Contains(written.columns, c.Name) {
-			written.columns = append(written.columns, c.Name)
-		}
-	}
-	d.ownWrites[table.Name] = written
 }
 
 // addWatch adds a path, and the rest of it from each later step.
@@ -136,23 +121,22 @@ func (d *draft) seal(s *sealer, head ticket, backendKey string) string {
 
 // ticket completes one that has its issuer and the times of its request.
 func (d *draft) ticket(t ticket) *ticket {
-	read := map[row.Name]bool{}
 	for name := range d.whole {
-		read[name] = true
 		id := pathID{encoded: analysis.WholeTable(name).Encode()}
 		t.watches = append(t.watches, watch{id: id, hashes: []uint32{0}})
 	}
-	maps.DeleteFunc(d.watches, func(_ string, w *draftWatch) bool { return read[w.table] })
+	maps.DeleteFunc(d.watches, func(_ string, w *draftWatch) bool {
+		_, isWhole := d.whole[w.table]
+		return isWhole
+	})
 	for _, w := range d.watches {
-		read[w.table] = true
 		slices.Sort(w.hashes)
 		w.hashes = slices.Compact(w.hashes)
 		t.watches = append(t.watches, w.watch)
 	}
 	slices.SortFunc(t.watches, func(a, b watch) int { return cmp.Compare(a.id.encoded, b.id.encoded) })
 
-	maps.DeleteFunc(d.ownWrites, func(name row.Name, _ ownWrite) bool { return !read[name] })
-	t.ownWrites = d.ownWrites
+	t.ownWrites = ownWritesOf(d.writes, d.read)
 	if len(t.ownWrites) > 0 {
 		d.life = min(d.life, clockLife)
 	}
@@ -165,6 +149,7 @@ func (d *draft) ticket(t ticket) *ticket {
 func (d *draft) shrink() {
 	if len(d.watches) == 0 {
 		clear(d.whole)
+		clear(d.read)
 		d.addTimed(tooManyTablesFinding)
 		return
 	}

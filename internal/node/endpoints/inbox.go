@@ -2,6 +2,7 @@ package endpoints
 
 import (
 	"sync"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -46,7 +47,7 @@ func (in *inbox) addChange(c feed.Change) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.changes == nil {
-		in.changes = &batch{byTable: map[row.Name][]*change{}}
+		in.changes = &batch{begun: time.Now(), byTable: map[row.Name][]*change{}}
 	}
 	in.changes.add(c)
 	nudge(in.wake)

@@ -140,14 +140,12 @@ func (m *matcher) tracer(db sqldialect.Selector) *tracer {
 	}
 }
 
-// reportOldRows advises a full replica identity, unless the index of old rows is about to serve.
-func (m *matcher) reportOldRows(name row.Name) {
-	known := m.tables.current().byName[name]
-	needed := m.old.byTable[name]
-	if known == nil || known.fullIdentity == "" || needed == nil {
-		return
-	}
-	if !m.old.store.Loads(needed.table) && !m.old.store.Covers(needed.table, needed.mask) {
+// reportOldRows advises a full replica identity for a table whose change lacks an old cell. It
+// ignores a change that may have come before the index of old rows was loaded.
+func (m *matcher) reportOldRows(c *change) {
+	name := c.Table.Identity()
+	known, needed := m.tables.current().byName[name], m.old.byTable[name]
+	if known != nil && known.fullIdentity != "" && needed != nil && needed.wasLoaded(c.batch.begun) {
 		m.notes.add(oldRowsFinding(name, known.fullIdentity))
 	}
 }
@@ -202,7 +200,7 @@ func (m *matcher) sweep() {
 	}
 	m.evict()
 	m.index.dropUnused(now)
-	m.old.releaseUnless(m.index.byTable)
+	m.old.sweep(m.index.byTable)
 }
 
 func (m *matcher) sendSignals() {

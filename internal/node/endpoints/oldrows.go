@@ -1,6 +1,8 @@
 package endpoints
 
 import (
+	"time"
+
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live/oldrows"
 )
@@ -15,7 +17,11 @@ type need struct {
 	table   *row.Table
 	mask    row.Mask
 	release func()
+	// loadedAt is when a sweep first found that the index was not loading. It is zero before.
+	loadedAt time.Time
 }
+
+func (n *need) wasLoaded(at time.Time) bool { return !n.loadedAt.IsZero() && n.loadedAt.Before(at) }
 
 // add asks for some columns of a table, in addition to earlier ones.
 func (o *oldColumns) add(table *row.Table, isNeeded func(column string) bool) {
@@ -41,12 +47,17 @@ func (o *oldColumns) add(table *row.Table, isNeeded func(column string) bool) {
 	}
 }
 
-// releaseUnless gives up the tables on which no path begins.
-func (o *oldColumns) releaseUnless(paths map[row.Name][]*path) {
+// sweep gives up the tables on which no path begins, and notes which of the others are loaded.
+func (o *oldColumns) sweep(paths map[row.Name][]*path) {
 	for name, n := range o.byTable {
-		if paths[name] == nil {
+		switch {
+		case paths[name] == nil:
 			n.release()
 			delete(o.byTable, name)
+		case o.store.Loads(n.table):
+			n.loadedAt = time.Time{}
+		case n.loadedAt.IsZero():
+			n.loadedAt = time.Now()
 		}
 	}
 }

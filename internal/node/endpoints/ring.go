@@ -21,6 +21,7 @@ const (
 type batch struct {
 	// stamp is a time at which they were visible, so that each read that begins later sees them.
 	stamp   instant
+	begun   time.Time // when its first change arrived
 	byTable map[row.Name][]*change
 	bytes   int
 }
@@ -52,21 +53,6 @@ func rowBytes(r row.Row) int {
 		bytes += len(cell.Text())
 	}
 	return bytes
-}
-
-// isOwnWrite reports whether a change does no more than a request has done itself.
-func (c *change) isOwnWrite(written ownWrite) bool {
-	if c.Op != feed.Update || c.Old == nil || written.columns == nil {
-		return c.Op == feed.Insert && written.inserts
-	}
-	for i, column := range c.Table.Columns {
-		// An absent new cell is unchanged. An absent old one may have had any value.
-		hasChanged := c.Old[i] != c.New[i] && c.New[i].Kind() != row.Absent
-		if hasChanged && !slices.Contains(written.columns, column.Name) {
-			return false
-		}
-	}
-	return true
 }
 
 // ring has the recent batches, in the order of their stamps.

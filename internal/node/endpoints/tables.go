@@ -182,14 +182,16 @@ func (t *tables) refresh(ctx context.Context, name row.Name, w wish, invalidate 
 	}
 	t.schema.Store(newSchema(t.db.Engine(), next))
 
-	if former := before.table(name); former != nil && (d.table == nil || d.table.Name != former.Name) {
-		invalidate(former.Table)
+	// If the name stood for another table, the tickets for that one watch the wrong rows.
+	if meant := before.table(name); meant != nil && (d.table == nil || d.table.Name != meant.Name) {
+		invalidate(meant.Table)
 	}
 	if d.table == nil {
 		return
 	}
 	former := before.table(d.table.Name)
-	if former == nil || former.Table != d.table.Table || w.mayLackChanges {
+	isNewOrAltered := former == nil || former.Table != d.table.Table
+	if isNewOrAltered || w.mayLackChanges {
 		invalidate(d.table.Table)
 	}
 }

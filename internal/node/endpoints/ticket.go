@@ -40,11 +40,6 @@ func (id pathID) narrow(hash uint32) uint32 {
 	return hash
 }
 
-type ownWrite struct {
-	inserts bool
-	columns []string // those that updates have set
-}
-
 // ticketFormat changes with the encoding, and with the way in which values are hashed.
 const ticketFormat = 1
 

@@ -14,7 +14,7 @@ import (
 // This file finds the hashes that changed rows have on paths. All rows walk their paths together,
 // one step at a time, so that one lookup serves all that enter a table by the same column.
 
-// maxWalkers bounds the rows that lookups may add in one step.
+// maxWalkers bounds the rows that are on their way in one step.
 const maxWalkers = 100_000
 
 // trail has the outcome for some changes on one path.
@@ -36,8 +36,8 @@ type tracer struct {
 	schema *schema
 	db     sqldialect.Selector
 	counts *counts
-	// lacksOldRow is called for a table when the feed has left out a needed cell of an old row.
-	lacksOldRow func(row.Name)
+	// lacksOldRow is called when the feed has left out a needed cell of a change.
+	lacksOldRow func(*change)
 
 	walkers []walker
 	trails  map[*path]*trail
@@ -47,7 +47,7 @@ type tracer struct {
 func (t *tracer) start(p *path, changes []*change) {
 	t.trails[p] = &trail{hits: map[uint32][]*change{}}
 	for _, c := range changes {
-		if p.steps.IsWhole() || c.Old == nil && c.New == nil {
+		if p.steps.IsWhole() || c.Old == nil && c.New == nil || len(t.walkers) >= maxWalkers {
 			t.lose(walker{path: p, change: c})
 			continue
 		}
@@ -170,7 +170,7 @@ func (t *tracer) read(w walker, columns []string) (cells []row.Value, folded []s
 			return nil, nil
 		}
 		if cell.Kind() == row.Absent {
-			t.lacksOldRow(w.path.table())
+			t.lacksOldRow(w.change)
 		}
 		text, ok := analysis.Fold(w.table.Columns[i].Type, cell)
 		if !ok {

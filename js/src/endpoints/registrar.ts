@@ -25,9 +25,9 @@ export class Registrar {
   }
 
   /**
-   * Is `record` in a task of its own. Prisma merges the `findUnique` calls of one tick, and runs them
-   * for the first caller. Requests share a tick when they have all waited for a module to load, and
-   * so do the components of a page.
+   * Is `record` in a task of its own. Prisma merges the `findUnique` calls of one tick, and runs
+   * them for the first caller. Requests share a tick when they have all waited for a module to
+   * load, and so do the components of a page.
    */
   async recordApart<T>(run: (recording: Recording) => Promise<T>): Promise<T> {
     await setImmediate()

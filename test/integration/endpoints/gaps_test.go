@@ -174,6 +174,21 @@ func TestBadRequestsAndTooManyTicketsAreRefused(t *testing.T) {
 	}
 }
 
+func TestAKeyTooLongForTheOldRowsIsReported(t *testing.T) {
+	t.Parallel()
+	db := app.NewDatabase(t, app.Postgres)
+	db.Exec(`CREATE TABLE tokens (id integer PRIMARY KEY, token text);
+		INSERT INTO tokens SELECT n, repeat('x', 100) || n FROM generate_series(1, 20000) n`)
+	p := start(t, db, app.OpenOptions{}).connect("tokens")
+	p.watch(read("SELECT * FROM tokens WHERE token = 'mine'"))
+	testenv.Eventually(t, "the finding", func() bool {
+		db.Exec("DELETE FROM tokens WHERE id = (SELECT min(id) FROM tokens)")
+		p.settle()
+		_, findings := p.request(http.MethodGet, "/v1/findings", nil)
+		return strings.Contains(string(findings), "ENDPOINT_OLD_ROWS")
+	})
+}
+
 func TestATableTooLargeForItsOldRowsSignalsWidelyAndIsReported(t *testing.T) {
 	t.Parallel()
 	db := app.NewDatabase(t, app.Postgres)

@@ -102,7 +102,7 @@ func (g *generator) query(outer []string, depth int) string {
 	case form == 7 && depth > 0:
 		beside := "(" + g.simple("max(%s.y)", nil, outer, depth-1) + ")"
 		return "SELECT " + list("count(*)", "max("+x+")", beside, "'beside'") + body
-	case form == 8:
+	case form == 8 && !strings.Contains(from, "(t"): // SQLite renames the columns of a nested join.
 		return "SELECT " + shown + ".*" + body
 	}
 	return "SELECT " + list(id, x, y, shown+".s") + body
@@ -143,14 +143,30 @@ func (g *generator) from(outer []string, depth int) (sql string, own []string) {
 			sql, own = source+" AS "+alias, []string{alias}
 			continue
 		}
-		on := g.column([]string{alias}) + " = " + g.column(own)
-		own = append(own, alias)
+		source += " AS " + alias
+		added := []string{alias}
+		if !strings.Contains(source, "(") && g.IntN(4) == 0 {
+			var nested string
+			nested, added = g.nestedJoin(alias)
+			source = "(" + source + nested + ")"
+		}
+		on := g.column(added) + " = " + g.column(own)
+		own = append(own, added...)
 		if g.IntN(3) == 0 && join != "FULL JOIN" {
 			on += pick(g, " AND ", " AND ", " OR ") + g.condition(own, nil, depth-1)
 		}
-		sql += fmt.Sprintf(" %s %s AS %s ON %s", join, source, alias, on)
+		sql += fmt.Sprintf(" %s %s ON %s", join, source, on)
 	}
 	return sql, own
+}
+
+// nestedJoin continues a table with a join that will stand in parentheses.
+func (g *generator) nestedJoin(first string) (sql string, aliases []string) {
+	second := g.alias()
+	aliases = []string{first, second}
+	on := g.column(aliases[:1]) + " = " + g.column(aliases[1:]) + pick(g, "", " AND "+g.condition(aliases, nil, -1))
+	join := pick(g, "JOIN", "JOIN", "LEFT JOIN", "RIGHT JOIN")
+	return fmt.Sprintf(" %s %s AS %s ON %s", join, pick(g, generatedTables...), second, on), aliases
 }
 
 func (g *generator) condition(own, outer []string, depth int) string {

@@ -53,6 +53,9 @@ func TestEachChangedResultIsSignalled(t *testing.T) {
 			}
 			db.Exec(strings.Join(rows, "; "))
 		}
+		if db.Kind == app.Postgres { // It would take the tables for large, and compile each plan.
+			db.Exec("ANALYZE " + strings.Join(generatedTables, ", "))
+		}
 		p := start(t, db, app.OpenOptions{}).connect(generatedTables...)
 
 		screens := make([]screen, testenv.Size(60, 200))

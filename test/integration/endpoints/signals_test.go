@@ -148,6 +148,39 @@ func TestARequestIgnoresWhatItWritesItself(t *testing.T) {
 	})
 }
 
+// The read names the schema as Prisma does, and the database stamps each update.
+func TestARequestIgnoresWhatItsWriteCauses(t *testing.T) {
+	t.Parallel()
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
+		db.Exec(`CREATE TABLE users (id integer PRIMARY KEY, seen integer, updated_at bigint, role integer);
+			INSERT INTO users VALUES (1, 0, 0, 0)`)
+		users := "public.users"
+		if db.Kind == app.SQLite {
+			users = "main.users"
+		}
+		if db.Kind == app.Postgres {
+			db.Exec("ALTER TABLE users REPLICA IDENTITY FULL")
+		}
+		p := start(t, db, app.OpenOptions{}).connect(users)
+		requests := map[string][]statement{
+			"touches": {read("UPDATE users SET seen = 5"), read("SELECT * FROM " + users + " WHERE id = 1")},
+		}
+		p.expect(requests, "UPDATE users SET seen = 1, updated_at = 1", "")
+		p.expect(requests, "UPDATE users SET role = 1, updated_at = 2", "touches")
+	})
+}
+
+func TestAColumnDeclaredAsUUIDIsAKeyOnSQLite(t *testing.T) {
+	t.Parallel()
+	db := app.NewDatabase(t, app.SQLite)
+	db.Exec("CREATE TABLE notes (id integer PRIMARY KEY, team_id UUID)")
+	p := start(t, db, app.OpenOptions{}).connect("notes")
+	ofTeam := func(id string) []statement { return []statement{read("SELECT * FROM notes WHERE team_id = ?", id)} }
+	requests := map[string][]statement{"text": ofTeam("0a-1b"), "number": ofTeam("1e2")}
+	p.expect(requests, "INSERT INTO notes VALUES (1, '0a-1b')", "text")
+	p.expect(requests, "INSERT INTO notes VALUES (2, '100')", "number text")
+}
+
 func TestCascadesAndTablesWithoutAKeySignal(t *testing.T) {
 	t.Parallel()
 	app.OnDatabases(t, func(t *testing.T, db *app.Database) {

@@ -124,11 +124,9 @@ func (a *analyzer) addGap(g Gap) {
 	}
 }
 
-// spend counts some work, and reports whether it is within [maxSteps].
-func (a *analyzer) spend(steps int) bool {
-	a.steps += steps
-	return a.steps <= maxSteps
-}
+func (a *analyzer) spend(steps int) { a.steps += steps }
+
+func (a *analyzer) isSpent() bool { return a.steps > maxSteps }
 
 // Size estimates the bytes of the plan.
 func (p *Plan) Size() int {

@@ -118,6 +118,8 @@ var planCases = map[row.Engine][]planCase{
 		{`select * from teams where slug = $1`, `7`, "teams.slug=7"},
 		{`select * from tasks where id in (null) or 1=0 or false`, ``, ""},
 		{`select * from tasks where team_id = $1`, `null`, ""},
+		{`select * from tasks where team_id = ? limit ?`, `7, 8`, "tasks.team_id=7"}, // as PHP has it
+		{`select * from tasks where tags ? 'a' and team_id = $1`, `7`, "tasks.team_id=7"},
 
 		// Conditions and values that prove nothing.
 		{`select * from tasks where team_id = 7 or done`, ``, "tasks.=*"},
@@ -161,7 +163,16 @@ var planCases = map[row.Engine][]planCase{
 				"likes.comment_id>comments.id:task_id>tasks.id:team_id=7 tasks.team_id=7 votes.=*",
 		},
 
+		{
+			`select * from tasks t left join (comments c join users u on u.id = c.author_id) on t.id = c.task_id
+			where team_id = 7`, ``, ofTeam + " users.=*",
+		},
+
 		// Subqueries.
+		{
+			`select 1 from public.tasks where exists (select 1 from old.tasks where public.tasks.team_id = 7)`, ``,
+			"tasks.=*",
+		},
 		{`select * from comments where task_id in (select id from tasks where team_id = 7)`, ``, ofTeam},
 		{`select * from comments where exists (select from tasks t where t.id = task_id and team_id = 7)`, ``, ofTeam},
 		{`select * from tasks where team_id = 7 and not exists (select from comments where task_id = tasks.id)`, ``, ofTeam},
@@ -219,6 +230,7 @@ var planCases = map[row.Engine][]planCase{
 	},
 	row.MySQL: {
 		{"select * from `app`.`tasks` where `app`.`tasks`.`Team_Id` = ? limit ?", `7, 5`, "tasks.team_id=7"},
+		{`select * from tasks where team_id = 7 and title = 'acme'`, ``, "tasks.team_id=7"},
 		{`select * from tasks where id in (?)`, `[1, 2]`, "tasks.id=1,2"},
 		{`select * from tasks where team_id = ?`, `7, 8`, "tasks.=*"},
 		{`select * from tasks where team_id = ?`, `"7abc"`, "tasks.=*"},
@@ -238,6 +250,8 @@ var planCases = map[row.Engine][]planCase{
 		{`select * from tasks where team_id = ? and title || 'x' like ?`, `7, "a"`, "tasks.team_id=7"},
 		{`select * from tasks where team_id = ?2 and owner_id = ?1`, `1, 7`, "tasks.=*"},
 		{`select * from tasks where team_id = :team and owner_id = ?`, `7`, "gap() tasks.owner_id=7"},
+		{`update users set seen = $1 where id = $2`, ``, "write:users[seen] false"},
+		{`select * from tasks where team_id = $2 and owner_id = $1`, `7, 1`, "tasks.=*"},
 		{`select * from tasks where id = 1 and team_id in teams`, ``, "gap() tasks.id=1"},
 		{`select * from tasks where id = 1 and due < datetime('now')`, ``, "clock tasks.id=1"},
 		{`select * from (select team_id, max(id) from tasks group by owner_id) where team_id = 7`, ``, "tasks.=*"},
@@ -263,12 +277,13 @@ func TestPlans(t *testing.T) {
 	}
 }
 
-func TestALongListYieldsToASingleValue(t *testing.T) {
+func TestALongListYieldsOnlyToASelectiveValue(t *testing.T) {
 	t.Parallel()
-	ids := "1" + strings.Repeat(", 2", 300)
-	got := summary(t, row.PostgreSQL, "select * from tasks where id in ("+ids+") and team_id = 7", "")
-	if got != "tasks.team_id=7" {
-		t.Errorf("got %.100s", got)
+	sql := "select * from tasks where id in (1" + strings.Repeat(", 2", 300) + ") and "
+	for test, want := range map[string]string{"team_id = 7": "tasks.team_id=7", "status_id = 1": "tasks.status_id+id=1+1,"} {
+		if got := summary(t, row.PostgreSQL, sql+test, ""); !strings.HasPrefix(got, want) {
+			t.Errorf("with %s, got %.100s", test, got)
+		}
 	}
 }
 

@@ -28,6 +28,10 @@ func familyOf(t row.Type) family {
 		return uuids
 	case row.Enum:
 		return labels
+	case row.Dynamic: // SQLite stores a text that looks like a number as one, which [Fold] rejects.
+		if strings.EqualFold(t.Name, "uuid") && t.Collation != row.Custom {
+			return texts
+		}
 	case row.Text:
 		// The collation of char(n) is custom only because it ignores trailing spaces.
 		isCustom := t.Collation == row.Custom && t.Name != "character"
@@ -59,7 +63,11 @@ func canJoin(x, y column) bool {
 // Fold returns a text that is the same for all values that the database may take for equal. It
 // ignores case and trailing spaces. ok is false if the value may equal any other.
 func Fold(t row.Type, v row.Value) (text string, ok bool) {
-	if v.Kind() != t.Kind { // The feed lacks the cell, or SQLite has stored another kind of value.
+	kind := t.Kind
+	if kind == row.Dynamic {
+		kind = row.Text
+	}
+	if v.Kind() != kind { // The feed lacks the cell, or SQLite has stored another kind of value.
 		return "", false
 	}
 	if v.Kind() == row.Int {

@@ -16,24 +16,26 @@ type join struct {
 	isLeft bool
 }
 
-// from adds the elements of FROM to a block.
-func (a *analyzer) from(ts terms, b *block) {
+// joins adds the elements of FROM, or of some joins in parentheses, to a block. Their conditions
+// become facts of the context outer, but only if trustsOn is set.
+func (a *analyzer) joins(ts terms, b *block, outer *context, trustsOn bool) {
 	if len(ts) == 0 {
 		return
 	}
 	// Under these joins, ON need not hold for a row of the result, whichever table it is from.
-	a.joins(ts, b, !ts.contains("right", "full"))
-}
-
-// joins adds some elements to a block. Their conditions become facts only if trustsOn is set.
-func (a *analyzer) joins(ts terms, b *block, trustsOn bool) {
+	trustsOn = trustsOn && !ts.contains("right", "full")
 	b.scope.mergesColumns = b.scope.mergesColumns || ts.contains("using", "natural")
 	for _, j := range joinsOf(ts) {
-		within := b.context
+		within := outer
 		if j.isLeft { // ON holds only for the rows of this element.
-			within = &context{outer: b.context}
+			within = &context{outer: outer}
 		}
-		a.source(j.source, b, within)
+		if len(j.source) == 1 && j.source.has(0, "(") && !j.source.isSubquery() {
+			a.joins(j.source[0].inner, b, within, trustsOn)
+		} else {
+			added, alias := a.source(j.source, b, within)
+			b.scope.items = append(b.scope.items, a.aliased(added, alias))
+		}
 		switch {
 		case j.on.contains("on"): // The joins are nested without parentheses.
 			a.giveUp()
@@ -61,68 +63,71 @@ func joinsOf(ts terms) (joins []join) {
 	return joins
 }
 
-// source adds a table, a subquery or a function to a block.
-func (a *analyzer) source(ts terms, b *block, within *context) {
+// source analyzes a table, a subquery or a function in FROM, and also returns what follows it.
+func (a *analyzer) source(ts terms, b *block, within *context) (_ item, alias terms) {
 	// Only a lateral subquery sees the earlier elements. It never sees the later ones.
 	visible := b.scope.outer
 	if ts.has(0, "lateral") {
 		visible = new(*b.scope)
 	}
 	ts = ts.skip("lateral", "only")
-	name, rest := ts.dotted()
-	var added item
-	if name != nil {
-		added.name = name[len(name)-1]
+	if ts.has(0, "(") && ts[:1].isSubquery() {
+		shown := a.subquery(ts[0].inner, visible, within)
+		return item{column: func(name string) (column, bool) { return a.output(shown(), name) }}, ts[1:]
 	}
-	switch {
-	case name == nil && !rest.has(0, "("):
+	if ts.has(0, "(") && ts[0].inner.has(0, "values") {
+		a.scan(ts[:1], b, within)
+		return item{}, ts[1:]
+	}
+	parts, rest := ts.dotted()
+	if parts == nil {
 		a.giveUp()
-		return
-	case name == nil && rest[:1].isSubquery():
-		shown := a.subquery(rest[0].inner, visible, within)
-		added.column = func(name string) (column, bool) { return a.output(shown(), name) }
-		rest = rest[1:]
-	case name == nil && len(rest) == 1: // These are joins in parentheses.
-		a.joins(rest[0].inner, b, false)
-		return
-	case name == nil && !rest[0].inner.has(0, "values"):
+		return item{}, nil
+	}
+	name := tableName(parts)
+	if rest.has(0, "(") { // It is a function.
+		a.scan(ts[:len(ts)-len(rest)+1], b, within)
+		return item{name: name}, rest[1:]
+	}
+	if name.Schema == "" && a.containsName(b.scope.allCommonTables(), name.Table) {
+		return item{name: name}, rest
+	}
+	return a.table(name, within), rest
+}
+
+// aliased applies what follows a source, such as AS t, to its item.
+func (a *analyzer) aliased(it item, alias terms) item {
+	alias = alias.skip("as")
+	if len(alias) > 0 && alias[0].isName() {
+		it.name = row.Name{Table: alias[0].Text}
+		alias = alias[1:]
+	}
+	if len(alias) == 1 && alias[0].isGroup() { // The columns get other names.
+		return item{name: it.name}
+	}
+	if len(alias) > 0 {
 		a.giveUp()
-		return
-	case rest.has(0, "("): // This is a function, or VALUES.
-		rest = rest[1:]
-		a.scan(ts[:len(ts)-len(rest)], b, within)
-	case len(name) > 1 || !a.containsName(b.scope.allCommonTables(), name[0]):
-		added = a.table(tableName(name), within)
 	}
-	rest = rest.skip("as")
-	if len(rest) > 0 && rest[0].isName() {
-		added.name = rest[0].Text
-		rest = rest[1:]
-	}
-	if len(rest) == 1 && rest[0].isGroup() { // The columns get other names.
-		added = item{name: added.name}
-	} else if len(rest) > 0 {
-		a.giveUp()
-	}
-	b.scope.items = append(b.scope.items, added)
+	return it
 }
 
 // table records a use of a table.
 func (a *analyzer) table(name row.Name, within *context) item {
-	if a.spend(len(a.Names)) && !slices.Contains(a.Names, name) {
-		a.Names = append(a.Names, name)
-	}
-	if a.steps > maxSteps {
+	a.spend(len(a.Names))
+	if a.isSpent() {
 		a.giveUp()
-		return item{name: name.Table}
+		return item{name: name}
+	}
+	if !slices.Contains(a.Names, name) {
+		a.Names = append(a.Names, name)
 	}
 	t := a.describe(name)
 	if t == nil {
-		return item{name: name.Table}
+		return item{name: name}
 	}
 	u := &use{table: t, context: within}
 	a.uses = append(a.uses, u)
-	return item{name: name.Table, knowsAll: true, column: func(name string) (column, bool) {
+	return item{name: name, knowsAll: true, column: func(name string) (column, bool) {
 		i := slices.IndexFunc(t.Columns, func(c row.Column) bool { return a.isSameName(c.Name, name) })
 		return column{u, i}, i >= 0
 	}}

@@ -15,13 +15,24 @@ type key struct {
 	tests []test
 }
 
-// test says that a column has one of some values. At most one test of a key has a list.
+// test says that a column has one of some values.
 type test struct {
-	column *row.Column
+	column
 	values []value
 }
 
 func (t test) isList() bool { return len(t.values) > 1 || t.values[0].isArray }
+
+// isSelective reports whether the test alone is likely to tell tenants apart.
+func (t test) isSelective() bool { return shareOf(t.column) <= selectiveShare }
+
+// share estimates which part of its table passes the test.
+func (t test) share() float64 {
+	if t.isList() {
+		return min(1, listLength*shareOf(t.column))
+	}
+	return shareOf(t.column)
+}
 
 // choice is a set of keys that covers all rows of a use that can affect the result.
 type choice struct {
@@ -34,14 +45,18 @@ const (
 	maxJoins   = 3
 	maxNesting = 4 // of the ORs whose branches get their own keys
 
-	uniqueShare = 1e-6
-	listLength  = 10 // is assumed for a list, so that statements of one form get the same keys
-	joinCost    = 2  // lets a key without lookups win over a similar one with them
+	uniqueShare    = 1e-6
+	selectiveShare = 0.05
+	listLength     = 10 // is assumed for a list, so that statements of one form get the same keys
+	joinCost       = 2  // lets a key without lookups win over a similar one with them
 )
 
 // keysOf returns the keys of a use that select the fewest rows.
 func (a *analyzer) keysOf(u *use) []key {
-	return a.choose(u, knowledge{a: a}.with(nil, u), 0, 0).keys
+	if a.isSpent() {
+		return ownKey(u, nil).keys
+	}
+	return a.choose(u, knowledge{a: a}.with(u.context.all()), 0, 0).keys
 }
 
 // knowledge is a set of facts that hold together.
@@ -50,30 +65,28 @@ type knowledge struct {
 	facts []*fact
 }
 
-// with returns the knowledge with further facts and the contexts of some uses. A fact about a use
-// shows that it has a row, so its context is added too. When the steps run out, facts are left out.
-func (k knowledge) with(facts []*fact, uses ...*use) knowledge {
+// with returns the knowledge with further facts. A fact about a use shows that the use has a row,
+// so the facts of its context hold too. When the steps run out, facts are left out.
+func (k knowledge) with(facts []*fact) knowledge {
 	next := knowledge{a: k.a}
-	seen := map[*fact]bool{}
-	add := func(facts []*fact) {
-		for _, f := range facts {
-			if k.a.spend(1) && !seen[f] {
-				seen[f] = true
-				next.facts = append(next.facts, f)
-				uses = append(uses, f.column.use, f.peer.use)
-			}
-		}
-	}
-	add(k.facts)
-	add(facts)
-	entered := map[*context]bool{}
-	for i := 0; i < len(uses); i++ {
-		if uses[i] == nil {
+	seen, entered := map[*fact]bool{}, map[*use]bool{nil: true}
+	pending := slices.Concat(k.facts, facts)
+	k.a.spend(len(pending))
+	for len(pending) > 0 && !k.a.isSpent() {
+		f := pending[0]
+		pending = pending[1:]
+		if seen[f] {
 			continue
 		}
-		for c := uses[i].context; c != nil && !entered[c]; c = c.outer {
-			entered[c] = true
-			add(c.facts)
+		seen[f] = true
+		next.facts = append(next.facts, f)
+		for _, u := range []*use{f.column.use, f.peer.use} {
+			if !entered[u] {
+				entered[u] = true
+				implied := u.context.all()
+				k.a.spend(len(implied))
+				pending = append(pending, implied...)
+			}
 		}
 	}
 	return next
@@ -93,7 +106,7 @@ func (a *analyzer) choose(u *use, known knowledge, first, nesting int) choice {
 		}
 		var all choice
 		for _, branch := range or.branches {
-			if all.share >= best.share || !a.spend(1) {
+			if all.share >= best.share || a.isSpent() {
 				all.share = math.Inf(1)
 				break
 			}
@@ -113,13 +126,11 @@ func (a *analyzer) choose(u *use, known knowledge, first, nesting int) choice {
 func (k knowledge) bestKey(u *use, behind []*use) choice {
 	type edge struct{ from, to column }
 	var edges []edge
-	var tested []column
-	values := map[column][]value{}
+	var tests []test
 	for _, c := range k.columnsOf(u) {
 		equals := k.equalTo(c)
 		if list := k.shortestList(equals); list != nil {
-			tested = append(tested, c)
-			values[c] = list
+			tests = append(tests, test{c, list})
 			continue
 		}
 		for _, peer := range equals {
@@ -128,7 +139,7 @@ func (k knowledge) bestKey(u *use, behind []*use) choice {
 			}
 		}
 	}
-	best := ownKey(u, tested, values)
+	best := ownKey(u, tests)
 	if len(behind) == maxJoins || best.share <= uniqueShare*listLength {
 		return best
 	}
@@ -149,7 +160,8 @@ func (k knowledge) bestKey(u *use, behind []*use) choice {
 
 // columnsOf returns the columns of a use that the facts mention and that a key can test.
 func (k knowledge) columnsOf(u *use) (columns []column) {
-	if !k.a.spend(len(k.facts)) {
+	k.a.spend(len(k.facts))
+	if k.a.isSpent() {
 		return nil
 	}
 	for _, f := range k.facts {
@@ -166,7 +178,8 @@ func (k knowledge) columnsOf(u *use) (columns []column) {
 // equalTo returns a column with all columns that have its value.
 func (k knowledge) equalTo(c column) []column {
 	equals := []column{c}
-	for i := 0; i < len(equals) && k.a.spend(len(k.facts)); i++ {
+	for i := 0; i < len(equals) && !k.a.isSpent(); i++ {
+		k.a.spend(len(k.facts))
 		for _, f := range k.facts {
 			if f.kind != joined || f.column != equals[i] && f.peer != equals[i] {
 				continue
@@ -192,38 +205,47 @@ func (k knowledge) shortestList(equals []column) (shortest []value) {
 	return shortest
 }
 
-// ownKey returns the key without joins. It tests all columns that have one value, and the most
-// selective one with a list. A whole primary key needs no other test, and so no old rows.
-func ownKey(u *use, tested []column, values map[column][]value) choice {
-	var singles, lists []column
-	for _, c := range tested {
-		if (test{values: values[c]}).isList() {
-			lists = append(lists, c)
-		} else {
-			singles = append(singles, c)
-		}
-	}
-	chosen, share := singles, 1.0
-	primary := slices.DeleteFunc(slices.Clone(singles), func(c column) bool {
-		return !slices.Contains(u.table.Key, c.index)
-	})
-	switch {
-	case tested == nil:
-		share = math.Inf(1)
-	case len(primary) == len(u.table.Key):
-		chosen, share = primary, uniqueShare
-	case lists != nil:
-		best := slices.MinFunc(lists, func(x, y column) int {
-			return cmp.Compare(shareOf(x), shareOf(y))
-		})
-		chosen, share = append(chosen, best), min(listLength, 1/shareOf(best))
-	}
+// ownKey returns the key without joins, from the possible tests of a use's own columns.
+func ownKey(u *use, possible []test) choice {
 	own := key{path: Path{{Table: u.table.Name}}}
-	for _, c := range chosen {
-		own.tests = append(own.tests, test{c.described(), values[c]})
-		share *= shareOf(c)
+	if possible == nil {
+		return choice{keys: []key{own}, share: math.Inf(1)}
+	}
+	// The whole primary key needs no other test, and so no old rows.
+	own.tests = filter(possible, func(t test) bool {
+		return !t.isList() && slices.Contains(u.table.Key, t.index)
+	})
+	if len(own.tests) == len(u.table.Key) {
+		return choice{keys: []key{own}, share: uniqueShare}
+	}
+	// A row with an accent in such a text would match every key, whatever its other columns.
+	mayMatchAll := func(t test) bool {
+		return t.isSelective() && t.described().Type.Folding == row.FoldsCase
+	}
+	others := filter(possible, func(t test) bool { return !mayMatchAll(t) })
+	if slices.ContainsFunc(others, test.isSelective) {
+		possible = others
+	}
+	// Lists would multiply, so only the best is kept, as the last test.
+	own.tests = filter(possible, func(t test) bool { return !t.isList() })
+	if lists := filter(possible, test.isList); lists != nil {
+		best := slices.MinFunc(lists, func(x, y test) int { return cmp.Compare(x.share(), y.share()) })
+		own.tests = append(own.tests, best)
+	}
+	share := 1.0
+	for _, t := range own.tests {
+		share *= t.share()
 	}
 	return choice{keys: []key{own}, share: max(share, uniqueShare)}
+}
+
+func filter(tests []test, keep func(test) bool) (kept []test) {
+	for _, t := range tests {
+		if keep(t) {
+			kept = append(kept, t)
+		}
+	}
+	return kept
 }
 
 // shareOf estimates which part of a table has one value in a column.

@@ -19,7 +19,7 @@ func (c column) profile() Profile { return c.use.table.Profiles[c.index] }
 
 // item is a name in FROM.
 type item struct {
-	name string
+	name row.Name // as it is written, or its alias
 	// column finds the column of a table behind one of the item's. It is nil if none is known.
 	column func(name string) (column, bool)
 	// knowsAll means that the item has no column which that function does not find.
@@ -67,9 +67,9 @@ func (a *analyzer) column(expression terms, s *scope) (column, bool) {
 	if parts == nil || len(rest) > 0 {
 		return column{}, false
 	}
-	name, qualifier := parts[len(parts)-1], ""
+	name, qualifier := parts[len(parts)-1], row.Name{}
 	if len(parts) > 1 {
-		qualifier = parts[len(parts)-2]
+		qualifier = tableName(parts[:len(parts)-1])
 	}
 	for ; s != nil; s = s.outer {
 		c, outcome := a.find(s, qualifier, name)
@@ -81,17 +81,22 @@ func (a *analyzer) column(expression terms, s *scope) (column, bool) {
 }
 
 // find looks for a column in one scope. The qualifier may be empty.
-func (a *analyzer) find(s *scope, qualifier, name string) (column, match) {
-	if qualifier == "" && s.mergesColumns || !a.spend(len(s.items)) {
+func (a *analyzer) find(s *scope, qualifier row.Name, name string) (column, match) {
+	isQualified := qualifier.Table != ""
+	a.spend(len(s.items))
+	if !isQualified && s.mergesColumns || a.isSpent() {
 		return column{}, unclear
 	}
 	var matches []column
-	mayHaveIt := qualifier == "" && a.containsName(s.aliases, name)
+	mayHaveIt := !isQualified && a.containsName(s.aliases, name)
 	for _, it := range s.items {
-		if qualifier != "" && !a.isSameName(it.name, qualifier) {
+		if isQualified && !a.isSameName(it.name.Table, qualifier.Table) {
 			continue
 		}
-		mayHaveIt = mayHaveIt || qualifier != "" || !it.knowsAll
+		if qualifier.Schema != "" && qualifier.Schema != it.name.Schema {
+			return column{}, unclear
+		}
+		mayHaveIt = mayHaveIt || isQualified || !it.knowsAll
 		if it.column == nil {
 			continue
 		}
@@ -120,9 +125,10 @@ func aliasOf(element terms) (name string, isAlias bool) {
 
 // output returns the column of a table that a block returns under a name. b may be nil.
 func (a *analyzer) output(b *block, name string) (column, bool) {
-	if b == nil || !a.spend(len(b.list)) {
+	if b == nil || a.isSpent() {
 		return column{}, false
 	}
+	a.spend(len(b.list))
 	for _, element := range b.list {
 		if own, _ := aliasOf(element); a.isSameName(own, name) {
 			return a.returned(b, element)
@@ -131,9 +137,9 @@ func (a *analyzer) output(b *block, name string) (column, bool) {
 		if !element.has(last, "*") {
 			continue
 		}
-		qualifier := ""
+		var qualifier row.Name
 		if last >= 2 {
-			qualifier = element[last-2].Text
+			qualifier.Table = element[last-2].Text
 		}
 		if c, outcome := a.find(b.scope, qualifier, name); outcome == found {
 			return c, a.isKept(b, c)

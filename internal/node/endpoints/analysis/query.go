@@ -1,6 +1,9 @@
 package analysis
 
-import "slices"
+import (
+	"slices"
+	"sync"
+)
 
 // context has facts that hold wherever a part of a statement affects the result. The facts of the
 // outer contexts hold too. In
@@ -56,7 +59,8 @@ const (
 // query analyzes a query that sees the names of outer and matters only within a context. It returns
 // nil unless the query is a single SELECT.
 func (a *analyzer) query(ts terms, outer *scope, within *context) *block {
-	if !a.spend(len(ts) + 10) {
+	a.spend(len(ts) + 10)
+	if a.isSpent() {
 		a.giveUp()
 		return nil
 	}
@@ -169,7 +173,7 @@ func (a *analyzer) block(c clauses, outer *scope, within *context) *block {
 			b.scope.aliases = append(b.scope.aliases, name)
 		}
 	}
-	a.from(c[fromClause], b)
+	a.joins(c[fromClause], b, b.context, true)
 	b.context.add(a.condition(c[whereClause], b, b.context))
 
 	// The other clauses are evaluated for the rows that meet the conditions, or for an invented
@@ -183,6 +187,14 @@ func (a *analyzer) block(c clauses, outer *scope, within *context) *block {
 		results.outer = within
 	}
 	return b
+}
+
+// all returns the facts of the context and of those around it.
+func (c *context) all() (facts []*fact) {
+	for ; c != nil; c = c.outer {
+		facts = append(facts, c.facts...)
+	}
+	return facts
 }
 
 func (c *context) add(facts []*fact) { c.facts = append(c.facts, facts...) }
@@ -204,13 +216,13 @@ func (a *analyzer) subquery(ts terms, outer *scope, within *context) func() *blo
 	if !b.picksRows {
 		return func() *block { return b }
 	}
-	var picked *block
-	return func() *block {
-		if picked == nil {
-			known := len(a.uses)
-			picked = a.query(ts, outer, within)
-			a.uses = a.uses[:known]
-		}
-		return picked
-	}
+	return sync.OnceValue(func() *block { return a.queryWithoutKeys(ts, outer, within) })
+}
+
+// queryWithoutKeys is [analyzer.query], but forgets the uses that it has recorded.
+func (a *analyzer) queryWithoutKeys(ts terms, outer *scope, within *context) *block {
+	known := len(a.uses)
+	b := a.query(ts, outer, within)
+	a.uses = a.uses[:known]
+	return b
 }

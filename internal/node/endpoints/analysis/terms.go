@@ -37,9 +37,16 @@ func (a *analyzer) lex(sql string, engine row.Engine) terms {
 	if err != nil || len(tokens) == 0 {
 		a.giveUp()
 	}
+	// Beside $1, a question mark is an operator of PostgreSQL. PHP has only question marks there.
+	isParam := func(t sqltext.Token) bool { return t.Kind == sqltext.Param }
+	takesMarks := !a.dialect.TypedParams || !slices.ContainsFunc(tokens, isParam)
 	open := []terms{nil} // the unfinished groups, from the outermost
 	for _, t := range tokens {
 		t = a.normalize(t)
+		if takesMarks && t.Is("?") {
+			a.marks++
+			t.Kind, t.Text = sqltext.Param, strconv.Itoa(a.marks)
+		}
 		last := len(open) - 1
 		switch {
 		case t.Kind == sqltext.Comment:
@@ -65,17 +72,16 @@ func (a *analyzer) lex(sql string, engine row.Engine) terms {
 
 // normalize removes the differences between the databases from a token.
 func (a *analyzer) normalize(t sqltext.Token) sqltext.Token {
-	if a.dialect.TypedParams { // Parameters have numbers already.
+	if a.dialect.TypedParams { // Its lexer knows all its tokens.
 		if t.Kind == sqltext.Word {
 			t.Text = strings.ToLower(t.Text)
 		}
 		return t
 	}
 	switch {
-	case t.Is("?"):
-		a.marks++
-		t.Kind, t.Text = sqltext.Param, strconv.Itoa(a.marks)
-	case t.Kind == sqltext.Param, t.Is("@"), t.Is(":"), t.Is("#"), isExecutedComment(t):
+	case t.Kind == sqltext.Param: // SQLite binds even $1 by its name, so the value is unknown.
+		t.Text = ""
+	case t.Is("@"), t.Is(":"), t.Is("#"), isExecutedComment(t):
 		a.giveUp() // It is a named parameter, a variable, or a comment of another syntax.
 	case a.dialect.Backticks && t.Raw[0] == '"': // The session's mode makes it a text or a name.
 		t.Kind = sqltext.Symbol

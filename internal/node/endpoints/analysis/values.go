@@ -68,7 +68,7 @@ type Watch struct {
 	Hashes []uint32
 }
 
-// longList is the length beyond which a key drops its list, if it has other tests.
+// longList is the length beyond which a key drops its list, if it has a selective test too.
 const longList = 200
 
 // Bind returns the watches of a statement with its parameters, which are decoded JSON with numbers
@@ -91,12 +91,15 @@ func (p *Plan) Bind(params []any) []Watch {
 func (p *Plan) bindKey(k key, params []any) Watch {
 	w := Watch{Path: slices.Clone(k.path), Hashes: []uint32{0}}
 	last := &w.Path[len(w.Path)-1]
+	isSelective := false
 	for _, t := range k.tests {
 		folded, known := p.foldTest(t, params)
-		if !known || len(w.Hashes)*len(folded) > longList && last.Out != nil {
+		isSecondList := len(w.Hashes) > 1 && len(folded) > 1 // Any parameter may be an array.
+		if !known || isSecondList || isSelective && len(folded) > longList {
 			continue
 		}
-		last.Out = append(last.Out, t.column.Name)
+		isSelective = isSelective || t.isSelective()
+		last.Out = append(last.Out, t.described().Name)
 		var hashes []uint32
 		for _, before := range w.Hashes {
 			for _, text := range folded {
@@ -132,7 +135,7 @@ func (p *Plan) foldTest(t test, params []any) (folded []string, known bool) {
 			if element == nil {
 				continue
 			}
-			text, ok := p.foldGiven(t.column.Type, element)
+			text, ok := p.foldGiven(t.described().Type, element)
 			if !ok {
 				return nil, false
 			}
