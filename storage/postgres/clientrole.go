@@ -40,7 +40,7 @@ SELECT sum(hashtextextended(part, 0)), (%s) FROM (
 	UNION ALL SELECT (oid, xmin)::text FROM pg_enum
 	UNION ALL SELECT (oid, xmin)::text FROM pg_operator WHERE oid >= 16384
 	UNION ALL SELECT (oid, xmin)::text FROM pg_cast WHERE oid >= 16384
-	UNION ALL SELECT (indrelid, indkey)::text FROM relations r JOIN pg_index ON indrelid = r.oid AND indisunique AND indisvalid
+	UNION ALL SELECT (indrelid, indkey)::text FROM relations r JOIN pg_index ON indrelid = r.oid AND indisvalid
 	UNION ALL SELECT (p.oid, p.xmin)::text FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace WHERE p.oid >= 16384 AND nspname !~ '^pg_'
 	UNION ALL SELECT (oid, xmin)::text FROM pg_namespace WHERE nspname !~ '^pg_'
 	UNION ALL SELECT (roleid, member, xmin)::text FROM pg_auth_members
@@ -55,7 +55,8 @@ SELECT sum(hashtextextended(part, 0)), (%s) FROM (
 const publishedSchemasSQL = `UNION ALL SELECT (m.oid, m.xmin)::text FROM pub JOIN pg_publication_namespace m ON pnpubid = pub.oid`
 
 // describedPartsSQL adds to policyVersionSQL what else a shared description depends on: foreign
-// keys, the triggers that no longer enforce them, the index that is the key, inheritance and types.
+// keys, the triggers that no longer enforce them, indexes and the one that is the key, inheritance
+// and types.
 const describedPartsSQL = `UNION ALL SELECT (k.oid, k.xmin)::text FROM relations r JOIN pg_constraint k ON conrelid = r.oid
 	UNION ALL SELECT oid::text FROM pg_trigger WHERE tgenabled = 'D'
 	UNION ALL SELECT (indexrelid, indisreplident)::text FROM relations r JOIN pg_index ON indrelid = r.oid AND indisunique AND indisvalid

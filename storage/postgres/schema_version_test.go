@@ -28,6 +28,7 @@ func TestSchemaVersionChangesWithAllThatIsDescribed(t *testing.T) {
 		{"ALTER TABLE b DISABLE TRIGGER ALL", true},
 		{"ALTER TABLE b DROP CONSTRAINT b_a_fkey", true},
 		{"CREATE UNIQUE INDEX ON b (a)", true},
+		{"CREATE INDEX ON b (a)", true},
 		{"ALTER TABLE b ENABLE ROW LEVEL SECURITY", true},
 		{"CREATE POLICY everybody ON b USING (true)", true},
 		{"ALTER DOMAIN amount SET NOT NULL", true},

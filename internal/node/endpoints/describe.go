@@ -23,8 +23,8 @@ type description struct {
 	timed *finding.Finding
 	// hasTwins means that the name without its schema may stand for another table too.
 	hasTwins bool
-	// fullIdentity is that of [sqlinfo.Profile].
-	fullIdentity string
+	// stored is set only where the feed may lack old rows.
+	stored sqlinfo.Profile
 }
 
 // sampleRows is the number of rows in which distinct values are counted. In a table with fewer, any
@@ -66,7 +66,7 @@ func describe(ctx context.Context, db feed.Database, name row.Name) (*descriptio
 		if err != nil {
 			return nil, err
 		}
-		d.fullIdentity = stored.FullIdentity
+		d.stored = *stored
 	}
 	return d, nil
 }

@@ -94,8 +94,12 @@ func (d *draft) addTimed(why finding.Finding) {
 
 // addWatch adds a path, and the rest of it from each later step.
 func (d *draft) addWatch(w analysis.Watch) {
-	if w.Path.IsWhole() {
-		d.whole[w.Path[0].Table] = wholeFinding(w.Path[0].Table)
+	switch table := w.Path[0].Table; {
+	case w.Unindexed != nil:
+		d.whole[table] = unindexedFinding(table, d.schema.byName[w.Unindexed.Table], w.Unindexed.In)
+		return
+	case w.Path.IsWhole():
+		d.whole[table] = wholeFinding(table)
 		return
 	}
 	for i, step := range w.Path {

@@ -8,7 +8,9 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
+	"github.com/tidewire/tidewire/internal/query/advise"
 )
 
 // The findings of live endpoints name tables and functions, but never quote SQL or parameters.
@@ -23,6 +25,12 @@ func wholeFinding(table row.Name) finding.Finding {
 		fmt.Sprintf("An endpoint reads %s without a key, so every change of it causes refetches.", table),
 		"Unless it seldom changes, select its rows by an equality such as team_id = $1, "+
 			"or join it to such a table by an indexed column.")
+}
+
+func unindexedFinding(table row.Name, joined *description, column string) finding.Finding {
+	const format = "An endpoint joins %s to %s.%s, which has no index, so every change of %[1]s causes refetches."
+	create := advise.CreateIndex(joined.table.Table, "", sqltext.Quote(column), joined.stored.Partitioned)
+	return finding.Warn(codeWhole, table.String(), fmt.Sprintf(format, table, joined.table.Name, column), create)
 }
 
 func longListFinding(table row.Name) finding.Finding {
@@ -63,15 +71,20 @@ func oldRowsFinding(table row.Name, fix string) finding.Finding {
 
 // notes has the findings of the last [fullLife], since a ticket may last that long.
 type notes struct {
-	mu   sync.Mutex
-	seen map[finding.Finding]time.Time
+	mu      sync.Mutex
+	seen    map[finding.Finding]time.Time
+	cleared time.Time
 }
 
 const maxNotes = 200
 
-func (n *notes) add(findings ...finding.Finding) {
+// add keeps the findings of some work, unless that began before the last [notes.clear].
+func (n *notes) add(began time.Time, findings ...finding.Finding) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if began.Before(n.cleared) {
+		return
+	}
 	if n.seen == nil {
 		n.seen = map[finding.Finding]time.Time{}
 	}
@@ -87,6 +100,7 @@ func (n *notes) clear() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.seen)
+	n.cleared = time.Now()
 }
 
 func (n *notes) all() (findings []finding.Finding) {

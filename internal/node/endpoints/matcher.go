@@ -145,8 +145,8 @@ func (m *matcher) tracer(db sqldialect.Selector) *tracer {
 func (m *matcher) reportOldRows(c *change) {
 	name := c.Table.Identity()
 	known, needed := m.tables.current().byName[name], m.old.byTable[name]
-	if known != nil && known.fullIdentity != "" && needed != nil && needed.wasLoaded(c.batch.begun) {
-		m.notes.add(oldRowsFinding(name, known.fullIdentity))
+	if known != nil && known.stored.FullIdentity != "" && needed != nil && needed.wasLoaded(c.batch.begun) {
+		m.notes.add(c.batch.begun, oldRowsFinding(name, known.stored.FullIdentity))
 	}
 }
 

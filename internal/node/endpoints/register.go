@@ -70,7 +70,7 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	sealed := d.seal(s.sealer, head, key)
 	whole := slices.Collect(maps.Values(d.whole))
 	if !d.isPending {
-		s.notes.add(slices.Concat(whole, d.timed)...)
+		s.notes.add(received, slices.Concat(whole, d.timed)...)
 	}
 	rest.Answer(w, response{Ticket: sealed, Whole: subjectsOf(whole), Timed: subjectsOf(d.timed)})
 }

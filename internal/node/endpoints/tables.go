@@ -108,13 +108,16 @@ func (t *tables) run(ctx context.Context, invalidate func(*row.Table)) {
 		limited, cancel := context.WithTimeout(ctx, describeTimeout)
 		latest := catalog.Version(limited, t.db, checkEvery/2)
 		cancel()
-		if latest != version {
-			version = latest
-			t.notes.clear()
+		hasMigrated := latest != version
+		version = latest
+		if hasMigrated {
 			t.describeAgain(false)
 		}
 		for name, w := range t.takeDue() {
 			t.refresh(ctx, name, w, invalidate)
+		}
+		if hasMigrated {
+			t.notes.clear()
 		}
 	}
 }

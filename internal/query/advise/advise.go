@@ -118,13 +118,13 @@ func (a *Advisor) check(ctx context.Context, lookups []sqlinfo.Lookup, proposed 
 		for _, index := range missing(l, slices.Concat(p.Indexes, proposed[t.Name]), hasLongTies(l, p)) {
 			proposed[t.Name] = append(proposed[t.Name], index)
 			list := keyList(t, index)
-			add(CodeIndex, severity, fmt.Sprintf("%s: %s has no index on (%s)", l.For, t.Table, list), createIndex(t, "", list, p.Partitioned))
+			add(CodeIndex, severity, fmt.Sprintf("%s: %s has no index on (%s)", l.For, t.Table, list), CreateIndex(t, "", list, p.Partitioned))
 		}
 		for _, column := range l.Filtered {
 			if name := t.Columns[column].Name; lacksTrigrams(t, column, p) {
 				// This is a hint, because clients may only ever compare the column.
 				add(CodeIndex, finding.Hint, fmt.Sprintf("filter %s: %s has no trigram index, which contains needs", name, t.Table),
-					"CREATE EXTENSION IF NOT EXISTS pg_trgm; "+createIndex(t, " USING gin", sqltext.Quote(name)+" gin_trgm_ops", p.Partitioned))
+					"CREATE EXTENSION IF NOT EXISTS pg_trgm; "+CreateIndex(t, " USING gin", sqltext.Quote(name)+" gin_trgm_ops", p.Partitioned))
 			}
 		}
 		if p.FullIdentity != "" && exceedsResult(l, p) && a.strainsIndex(l, p) {

@@ -121,8 +121,8 @@ func keyList(t *row.Table, keys []row.OrderKey) string {
 	return strings.Join(all, ", ")
 }
 
-// createIndex returns the statement for an index of a list of keys. method is empty for a B-tree.
-func createIndex(t *row.Table, method, list string, partitioned bool) string {
+// CreateIndex returns the statement for an index of a list of keys. method is empty for a B-tree.
+func CreateIndex(t *row.Table, method, list string, partitioned bool) string {
 	d := sqldialect.Of(t.Engine)
 	create := "CREATE INDEX "
 	if d.ConcurrentIndexes && !partitioned { // A partitioned table cannot be indexed concurrently.

@@ -39,7 +39,7 @@ func TestIndexesForMySQL(t *testing.T) {
 	} {
 		got := ""
 		for _, index := range missing(sqlinfo.Lookup{Table: table, Equal: []int{c.equal}, Order: c.order}, [][]row.OrderKey{keysOf(c.have)}, false) {
-			got += createIndex(table, "", keyList(table, index), false)
+			got += CreateIndex(table, "", keyList(table, index), false)
 		}
 		if !strings.HasSuffix(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)

@@ -1,12 +1,14 @@
 package endpoints_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/wire"
@@ -206,5 +208,33 @@ func TestATableTooLargeForItsOldRowsSignalsWidelyAndIsReported(t *testing.T) {
 		p.await(sid)
 		_, findings := p.request(http.MethodGet, "/v1/findings", nil)
 		return strings.Contains(string(findings), `ALTER TABLE \"public\".\"tasks\" REPLICA IDENTITY FULL`)
+	})
+}
+
+func TestTheFixForAWholeTableIsItsMissingIndex(t *testing.T) {
+	testenv.Rare(t) // The catalog is checked every five seconds.
+	t.Parallel()
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
+		db.Exec(tracker)
+		var rows []string
+		for id := 10; id < 6000; id++ {
+			rows = append(rows, fmt.Sprintf("(%[1]d, %[1]d, 'task')", id))
+		}
+		db.Exec("INSERT INTO tasks VALUES " + strings.Join(rows, ", "))
+		p := start(t, db, app.OpenOptions{}).connect("teams", "tasks")
+		team := read("SELECT slug FROM tasks LEFT JOIN teams ON teams.id = team_id WHERE tasks.id = 1")
+		var findings struct{ Items []finding.Finding }
+		hasIndexFix := func(f finding.Finding) bool { return strings.HasPrefix(f.Fix, "CREATE INDEX") }
+		testenv.Eventually(t, "the finding", func() bool {
+			p.issue(team)
+			_, data := p.request(http.MethodGet, "/v1/findings", nil)
+			check(t, json.Unmarshal(data, &findings))
+			return slices.ContainsFunc(findings.Items, hasIndexFix)
+		})
+		_, err := db.SQL.Exec(findings.Items[slices.IndexFunc(findings.Items, hasIndexFix)].Fix)
+		check(t, err)
+		testenv.Eventually(t, "a key, and no finding", func() bool {
+			return len(p.issue(team).Whole) == 0 && p.metric("whole_tables") == 0
+		})
 	})
 }

@@ -13,6 +13,8 @@ import (
 type key struct {
 	path  Path
 	tests []test
+	// unindexed is a column whose index would give tests to a key without any. It may be zero.
+	unindexed column
 }
 
 // test says that a column has one of some values.
@@ -134,7 +136,7 @@ func (k knowledge) bestKey(u *use, behind []*use) choice {
 			continue
 		}
 		for _, peer := range equals {
-			if peer.use != u && peer.profile().IsSearchable && !slices.Contains(behind, peer.use) {
+			if peer.use != u && !slices.Contains(behind, peer.use) {
 				edges = append(edges, edge{c, peer})
 			}
 		}
@@ -146,10 +148,15 @@ func (k knowledge) bestKey(u *use, behind []*use) choice {
 	for _, e := range edges {
 		further := k.bestKey(e.to.use, append(slices.Clip(behind), u))
 		share := further.share * rowsPerValue(e.to) * joinCost
+		joined := further.keys[0]
+		if !e.to.profile().IsSearchable && joined.tests != nil {
+			joined.unindexed = e.to
+			share = math.Inf(1)
+		}
 		if share >= best.share {
+			best.keys[0].unindexed = cmp.Or(best.keys[0].unindexed, joined.unindexed)
 			continue
 		}
-		joined := further.keys[0]
 		step := Step{Table: u.table.Name, Out: []string{e.from.described().Name}}
 		joined.path = append(Path{step}, joined.path...)
 		joined.path[1].In = e.to.described().Name

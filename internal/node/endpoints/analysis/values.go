@@ -66,6 +66,9 @@ func (v value) fits(c column) bool { return !v.isConverted || familyOf(c.describ
 type Watch struct {
 	Path   Path
 	Hashes []uint32
+	// Unindexed has the table and, in In, the column whose index would spare a whole table. It may
+	// be nil.
+	Unindexed *Step
 }
 
 // longList is the length beyond which a key drops its list, if it has a selective test too.
@@ -110,6 +113,9 @@ func (p *Plan) bindKey(k key, params []any) Watch {
 	}
 	if last.Out == nil {
 		w.Path = WholeTable(k.path[0].Table)
+	}
+	if k.tests == nil && k.unindexed.use != nil {
+		w.Unindexed = &Step{Table: k.unindexed.use.table.Name, In: k.unindexed.described().Name}
 	}
 	return w
 }
