@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -20,9 +21,9 @@ const (
 	boardLimit       = 50
 )
 
-// boardSchema creates the issue tracker, in SQL that PostgreSQL and SQLite both accept.
+// boardSchema creates an issue tracker of {n} projects, in SQL that PostgreSQL and SQLite accept.
 //
-// Issue i and person i belong to project i % 200. Each person is a member of two more projects, and
+// Issue i and person i belong to project i % {n}. Each person is a member of two more projects, and
 // the first 30 people of a project are its assignees and creators. Each issue has two consecutive
 // labels, and the newest 100 of each project have three comments.
 //
@@ -38,15 +39,15 @@ CREATE TABLE issue (id integer PRIMARY KEY, project_id integer NOT NULL, title t
 CREATE TABLE issue_label (issue_id integer NOT NULL, label_id integer NOT NULL, PRIMARY KEY (issue_id, label_id) /*issue_label*/);
 CREATE TABLE comment (id integer PRIMARY KEY, issue_id integer NOT NULL, body text NOT NULL /*comment*/);
 
-CREATE TEMPORARY TABLE numbers AS WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 199999) SELECT i FROM n;
-INSERT INTO project SELECT i, 'Project ' || i FROM numbers WHERE i < 200;
-INSERT INTO person SELECT i, 'Person ' || i FROM numbers WHERE i < 12000;
+CREATE TEMPORARY TABLE numbers AS WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < 1000 * {n}) SELECT i FROM n;
+INSERT INTO project SELECT i, 'Project ' || i FROM numbers WHERE i < {n};
+INSERT INTO person SELECT i, 'Person ' || i FROM numbers WHERE i < 60 * {n};
 INSERT INTO label SELECT i, 'Label ' || i FROM numbers WHERE i < 20;
-INSERT INTO member SELECT id, (id + i * (1 + id / 200)) % 200 FROM person, (SELECT i FROM numbers WHERE i < 3) k;
-INSERT INTO issue SELECT i, i % 200, 'Fix topic' || ((i / 200 * 7 + i % 200) % 500), '` + issueBody + `', 'open',
-	1 + i / 200 % 8, i % 200 + 200 * (i / 200 % 30), i % 200 + 200 * (i / 200 * 7 % 30), 0 FROM numbers;
-INSERT INTO issue_label SELECT i, (i / 200 + k) % 20 FROM numbers, (SELECT 0 AS k UNION ALL SELECT 1) two ORDER BY 1, 2;
-INSERT INTO comment SELECT i, 180000 + i / 3, 'A comment of a few words' FROM numbers WHERE i < 60000;
+INSERT INTO member SELECT id, (id + i * (1 + id / {n})) % {n} FROM person, (SELECT i FROM numbers WHERE i < 3) k;
+INSERT INTO issue SELECT i, i % {n}, 'Fix topic' || ((i / {n} * 7 + i % {n}) % 500), '` + issueBody + `', 'open',
+	1 + i / {n} % 8, i % {n} + {n} * (i / {n} % 30), i % {n} + {n} * (i / {n} * 7 % 30), 0 FROM numbers;
+INSERT INTO issue_label SELECT i, (i / {n} + k) % 20 FROM numbers, (SELECT 0 AS k UNION ALL SELECT 1) two ORDER BY 1, 2;
+INSERT INTO comment SELECT i, 900 * {n} + i / 3, 'A comment of a few words' FROM numbers WHERE i < 300 * {n};
 DROP TABLE numbers;
 
 CREATE INDEX member_project ON member (project_id, person_id);
@@ -64,8 +65,12 @@ var foreignKeys = map[string][]string{
 	"comment":     {"(issue_id) REFERENCES issue (id)"},
 }
 
-func postgresBoardSchema() string {
-	schema := boardSchema
+func boardSchemaOf(projects int) string {
+	return strings.ReplaceAll(boardSchema, "{n}", strconv.Itoa(projects))
+}
+
+func postgresBoardSchema(projects int) string {
+	schema := boardSchemaOf(projects)
 	for table, keys := range foreignKeys {
 		schema += "; ALTER TABLE " + table + " ADD FOREIGN KEY " + strings.Join(keys, ", ADD FOREIGN KEY ")
 	}
@@ -73,7 +78,7 @@ func postgresBoardSchema() string {
 }
 
 func sqliteBoardSchema() string {
-	schema := boardSchema
+	schema := boardSchemaOf(projects)
 	for table, keys := range foreignKeys {
 		schema = strings.Replace(schema, "/*"+table+"*/", ", FOREIGN KEY "+strings.Join(keys, ", FOREIGN KEY "), 1)
 	}

@@ -36,18 +36,35 @@ type boardWriter struct {
 	random  *rand.Rand
 	viewers [][]int // the users who view each project; the projects with viewers come first
 	deck    []string
+	// The writes go to the projects from first up to, but not including, end.
+	first, end int
 	// hidesClosed means that an issue leaves its board when it is closed.
 	hidesClosed bool
 
-	issues      [projects][]int // oldest first
-	labelSwaps  map[int]int     // by issue
+	issues      [][]int     // of each project, oldest first
+	labelSwaps  map[int]int // by issue
 	nextIssue   int
 	nextComment int
 }
 
+// newBoardWriter returns a writer for the projects that an audience views.
 func newBoardWriter(a *audience) *boardWriter {
+	var viewers [][]int
+	for _, v := range a.viewers {
+		if v.project == len(viewers) {
+			viewers = append(viewers, nil)
+		}
+		viewers[v.project] = append(viewers[v.project], v.user)
+	}
+	return newBoardWriterOf(projects, viewers)
+}
+
+func newBoardWriterOf(projects int, viewers [][]int) *boardWriter {
 	w := &boardWriter{
 		random:      rand.New(rand.NewPCG(1, 2)),
+		viewers:     viewers,
+		end:         len(viewers),
+		issues:      make([][]int, projects),
 		labelSwaps:  map[int]int{},
 		nextIssue:   projects * issuesPerProject,
 		nextComment: 1_000_000,
@@ -55,17 +72,10 @@ func newBoardWriter(a *audience) *boardWriter {
 	for id := range w.nextIssue {
 		w.issues[id%projects] = append(w.issues[id%projects], id)
 	}
-	for _, v := range a.viewers {
-		if v.project == len(w.viewers) {
-			w.viewers = append(w.viewers, nil)
-		}
-		w.viewers[v.project] = append(w.viewers[v.project], v.user)
-	}
 	return w
 }
 
-// next returns a transaction on a random project that has viewers. The kind is a name of
-// writeKinds, or "mix".
+// next returns a transaction on a random project. The kind is a name of writeKinds, or "mix".
 func (w *boardWriter) next(kind string, stamp func(project int) int64) ([]statement, error) {
 	if kind == "mix" {
 		kind = w.drawKind()
@@ -74,7 +84,7 @@ func (w *boardWriter) next(kind string, stamp func(project int) int64) ([]statem
 	if i < 0 {
 		return nil, fmt.Errorf("no kind of write is named %q", kind)
 	}
-	project := w.random.IntN(len(w.viewers))
+	project := w.first + w.random.IntN(w.end-w.first)
 	return writeKinds[i].statements(w, project, stamp(project)), nil
 }
 
@@ -96,13 +106,15 @@ func (w *boardWriter) recentIssue(project int) int {
 	return ids[len(ids)-1-w.random.IntN(recentIssues)]
 }
 
-func (w *boardWriter) assignee(project int) int { return project + projects*w.random.IntN(assignees) }
+func (w *boardWriter) assignee(project int) int {
+	return project + len(w.issues)*w.random.IntN(assignees)
+}
 
 func (w *boardWriter) title() string { return fmt.Sprintf("Fix topic%d", w.random.IntN(searchTerms)) }
 
 // label returns the first (n = 0) or second label of an issue, or the one that it gets next.
 func (w *boardWriter) label(issue, n int) int {
-	return (issue/projects + w.labelSwaps[issue] + n) % labels
+	return (issue/len(w.issues) + w.labelSwaps[issue] + n) % labels
 }
 
 func setStamp(issue int, stamp int64) statement {
@@ -182,7 +194,7 @@ func (w *boardWriter) moveViewer(project int, stamp int64) []statement {
 		// MySQL lets a DELETE read its own table only in a derived table.
 		sqlOf(`DELETE FROM member WHERE person_id = $1 AND project_id =
 			(SELECT id FROM (SELECT min(project_id) AS id FROM member WHERE person_id = $1 AND project_id <> $2) lowest)`, user, project),
-		sqlOf(`INSERT INTO member VALUES ($1, $2) ON CONFLICT DO NOTHING`, user, w.random.IntN(projects)),
+		sqlOf(`INSERT INTO member VALUES ($1, $2) ON CONFLICT DO NOTHING`, user, w.random.IntN(len(w.issues))),
 		setStamp(w.recentIssue(project), stamp),
 	}
 }

@@ -123,23 +123,33 @@ func (s *syncServer) liveHeap() int {
 	if _, isTidewire := s.protocol.(tidewireProtocol); !isTidewire {
 		return 0
 	}
-	var body []byte
-	for _, path := range []string{"/v1/profiles/heap", "/metrics"} {
-		request, _ := http.NewRequest(http.MethodGet, "http://"+s.addr+path, nil) // The URL is valid.
-		request.Header.Set("Authorization", "Bearer bench-admin-key-of-at-least-32-bytes")
-		response, err := http.DefaultClient.Do(request)
-		if err != nil {
-			return 0
-		}
-		body, err = io.ReadAll(response.Body)
-		_ = response.Body.Close()
-		if err != nil || response.StatusCode != http.StatusOK {
-			return 0
-		}
+	if s.getAsAdmin("/v1/profiles/heap") == nil {
+		return 0
 	}
-	_, rest, _ := strings.Cut(string(body), "\ngo_memstats_heap_alloc_bytes ")
-	bytes, _ := strconv.ParseFloat(string(upTo([]byte(rest), '\n')), 64) // It is zero without the metric.
-	return int(bytes)
+	return int(s.metric("go_memstats_heap_alloc_bytes"))
+}
+
+// metric returns one of Tidewire's metrics, or zero if the server does not tell.
+func (s *syncServer) metric(name string) float64 {
+	_, rest, _ := strings.Cut(string(s.getAsAdmin("/metrics")), "\n"+name+" ")
+	value, _ := strconv.ParseFloat(string(upTo([]byte(rest), '\n')), 64)
+	return value
+}
+
+// getAsAdmin returns the body of a response, or nil if the request fails.
+func (s *syncServer) getAsAdmin(path string) []byte {
+	request, _ := http.NewRequest(http.MethodGet, "http://"+s.addr+path, nil) // The URL is valid.
+	request.Header.Set("Authorization", "Bearer bench-admin-key-of-at-least-32-bytes")
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = response.Body.Close() }()
+	body, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode != http.StatusOK {
+		return nil
+	}
+	return body
 }
 
 // rateOr returns -rate if it was given, or else a scenario's default.

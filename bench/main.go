@@ -37,6 +37,9 @@
 // postgres,mysql. Mix and kinds run beside Zero with -zero. The first eight fail unless every
 // client ends with the rows that the database has. -baseline adds an older binary to the run.
 //
+// The scenario endpoints has the tracker's boards behind a Node backend, and compares live
+// endpoints with polling. It also needs make and npm.
+//
 // A team chat has five queries on each client, and a rule on every table. Its scenarios check the
 // clients' rows too.
 //
@@ -88,7 +91,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,storm,imports,tables,start,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,wikirestart,backfill,datatable,policy", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,storm,imports,tables,start,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,wikirestart,backfill,datatable,policy,endpoints", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -172,6 +175,7 @@ func run(ctx context.Context) error {
 		{"backfill", backfill},
 		{"datatable", dataTable},
 		{"policy", evaluatedPolicy},
+		{"endpoints", liveEndpoints},
 	} {
 		if !slices.Contains(strings.Split(*only, ","), s.name) {
 			continue

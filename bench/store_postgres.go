@@ -13,7 +13,7 @@ import (
 type postgresStore struct{ *tracker }
 
 func startPostgresStore(ctx context.Context) (*postgresStore, error) {
-	return startPostgresStoreWith(ctx, postgresBoardSchema())
+	return startPostgresStoreWith(ctx, postgresBoardSchema(projects))
 }
 
 func startPostgresStoreWith(ctx context.Context, schema string) (*postgresStore, error) {
