@@ -178,7 +178,10 @@ func (s *Server) Warn() {
 	if !s.open {
 		s.Log.Warn("no client can connect: auth is not configured. Set auth.jwt, app.ask, auth.api_keys or auth.anonymous in tidewire.yaml, or use `tidewire dev`; see docs/guides/auth.md")
 	}
-	if len(s.cfg.Channels)+len(s.cfg.Documents)+len(s.cfg.DurableStreams)+len(s.cfg.Objects)+len(s.cfg.Queries)+len(s.cfg.Mutations) == 0 {
+	declared := len(s.cfg.Channels) + len(s.cfg.Documents) + len(s.cfg.DurableStreams) +
+		len(s.cfg.Objects) + len(s.cfg.Queries) + len(s.cfg.Mutations)
+	servesEndpoints := s.cfg.Database != "" && len(s.cfg.BackendKeys) > 0
+	if declared == 0 && !servesEndpoints {
 		s.Log.Warn("no channels are declared. Add channels to tidewire.yaml, or use `tidewire dev`")
 	}
 	if !s.cfg.HasClaims() {

@@ -14,6 +14,7 @@ func TestChannelsAreMissedOnlyIfNothingElseIsDeclared(t *testing.T) {
 		"nothing":   {},
 		"documents": {Documents: make([]config.Document, 1)},
 		"streams":   {DurableStreams: make([]config.DurableStream, 1)},
+		"endpoints": {Database: "sqlite:app.db", BackendKeys: make([]config.Key, 1)},
 		"queries":   {Queries: make([]config.Query, 1)},
 	} {
 		var log strings.Builder

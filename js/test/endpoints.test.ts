@@ -40,6 +40,12 @@ const ticket = async () => (await live.track(() => live.record('select 1'))).tic
 const sqlOf = (post = posts[0]) => post?.statements.map(({ sql }) => sql)
 
 describe('a registration', () => {
+  it('is left out without a key, and the log says why', async () => {
+    live = liveEndpoints({ url, key: undefined })
+    expect([await ticket(), posts]).toEqual(['none', []])
+    expect(console.warn).toHaveBeenCalledWith(expect.stringContaining('has no key'))
+  })
+
   it("has its own statement, although a loader like Prisma's merges the calls of one tick", async () => {
     let waiting: number[] = []
     async function findUnique(id: number) {

@@ -44,9 +44,14 @@ func describe(ctx context.Context, db feed.Database, name row.Name) (*descriptio
 			"Give Tidewire the database that the application reads."), nil
 	}
 	place := places[0]
+	if place.Kind == "view" {
+		return unfollowed(place.Name, "that is a view",
+			"Select from the view's tables in the endpoint, or declare the query."), nil
+	}
 	table, err := db.Table(ctx, place.Name)
 	if errors.Is(err, feed.ErrNoTable) || errors.Is(err, feed.ErrTableUnfit) {
-		return unfollowed(place.Name, "its changes cannot be followed", err.Error()), nil
+		fix := strings.TrimPrefix(err.Error(), feed.ErrTableUnfit.Error()+": ")
+		return unfollowed(place.Name, "its changes cannot be followed", fix), nil
 	}
 	if err != nil {
 		return nil, err

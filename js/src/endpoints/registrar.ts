@@ -53,6 +53,10 @@ export class Registrar {
       warnOnce(this.#context, 'no statement', `a live request has run no statement, so it will not refetch: ${fix}`)
       return null
     }
+    if (!this.#server.key) {
+      warnOnce(this.#context, 'no key', "liveEndpoints has no key, so pages poll: pass one of the server's backend_keys")
+      return NO_TICKET
+    }
     return performance.now() < this.#context.pausedUntil ? NO_TICKET : this.#register(statements, recording.beganAt)
   }
 

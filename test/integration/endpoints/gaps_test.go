@@ -139,7 +139,9 @@ func TestWhatNoKeyFollowsIsReportedWithItsFix(t *testing.T) {
 			return slices.Equal(answer.Timed, want) && slices.Equal(answer.Whole, []string{schema + ".tasks"}) &&
 				strings.Count(string(findings), "ENDPOINT_TIMED") == len(want)
 		})
-		if text := string(findings); !strings.Contains(text, "ENDPOINT_TABLE_WHOLE") || strings.Contains(text, "password") {
+		text := string(findings)
+		isComplete := strings.Contains(text, "ENDPOINT_TABLE_WHOLE") && strings.Contains(text, "that is a view")
+		if !isComplete || strings.Contains(text, "password") {
 			t.Errorf("the findings are %s", text)
 		}
 	})

@@ -15,6 +15,9 @@ import (
 func (s *site) result(st statement) string {
 	s.t.Helper()
 	rows, err := s.db.SQL.Query(s.native(st).SQL, st.Params...)
+	if err != nil && strings.Contains(err.Error(), "MariaDB doesn't yet support") {
+		return "" // The generator seldom writes such a statement.
+	}
 	if err != nil {
 		s.t.Fatalf("%s: %v", st.SQL, err)
 	}

@@ -209,6 +209,7 @@ var planCases = map[row.Engine][]planCase{
 
 		// What no key follows.
 		{`select can_see(id) from tasks where id = 1`, ``, "gap(can_see) tasks.id=1"},
+		{`select version(), to_regclass($1::text)`, `"session"`, ""}, // Libraries ask these at their start.
 		{`select app.lower(title) from tasks where id = 1`, ``, "gap(lower) tasks.id=1"},
 		{`select * from search($1)`, `1`, "gap(search)"},
 		{`select * from tasks where id = 1 and due < now() - interval '1 day'`, ``, "clock tasks.id=1"},

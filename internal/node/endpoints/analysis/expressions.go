@@ -36,7 +36,8 @@ var calls = kindsOf(map[callKind]string{
 		jsonb_build_object jsonb_extract_path jsonb_extract_path_text jsonb_typeof row_to_json
 		to_json to_jsonb
 		against match plainto_tsquery setweight similarity to_tsquery to_tsvector ts_rank
-		websearch_to_tsquery`,
+		websearch_to_tsquery
+		current_database current_schema database sqlite_version to_regclass version`,
 	aggregateCall: `array_agg avg bool_and bool_or count group_concat json_agg json_arrayagg
 		json_group_array json_group_object json_object_agg json_objectagg jsonb_agg jsonb_group_array
 		jsonb_object_agg max min string_agg sum total`,
