@@ -247,7 +247,8 @@ describe('the console', { timeout: SLOW }, () => {
     await inspect(page, 'applied')
   })
 
-  it('shows live endpoints once they are used', async () => {
+  // It waits for a sample, which the node takes every five seconds.
+  it.runIf(process.env.TIDEWIRE_TEST_LONG)('shows live endpoints once they are used', async () => {
     const page = await open(`${server.url}/console`)
     await signIn(page, 'admin')
     await shows(page).toContain('Deliveries/s')

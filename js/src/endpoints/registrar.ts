@@ -54,7 +54,8 @@ export class Registrar {
       return null
     }
     if (!this.#server.key) {
-      warnOnce(this.#context, 'no key', "liveEndpoints has no key, so pages poll: pass one of the server's backend_keys")
+      const message = "liveEndpoints has no key, so pages poll: pass one of the server's backend_keys"
+      warnOnce(this.#context, 'no key', message)
       return NO_TICKET
     }
     return performance.now() < this.#context.pausedUntil ? NO_TICKET : this.#register(statements, recording.beganAt)
