@@ -32,6 +32,9 @@ var (
 	Checks = &Deadline{usual: 10 * time.Second}
 	// WriteRules bounds how long the rules of a write may miss the migration of another table.
 	WriteRules = &Deadline{usual: time.Minute}
+	// Lookups bounds the snapshot and the lookups for a batch of changes, which delay all signals
+	// to live endpoints.
+	Lookups = &Deadline{usual: 2 * time.Second}
 	// Transfer bounds how long a frame is sent in parts although some of its rows may be revoked.
 	Transfer = &Deadline{usual: 10 * time.Minute}
 )

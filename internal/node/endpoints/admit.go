@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/base/timing"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 )
 
@@ -74,7 +75,7 @@ func (m *matcher) retrace(ctx context.Context, behind map[*path]instant) {
 	if len(behind) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timing.Lookups.Duration())
 	defer cancel()
 	t := m.tracer(sqldialect.Latest{DB: m.Database})
 	for p, since := range behind {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/base/timing"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
@@ -14,8 +15,6 @@ const (
 	// gatherTime is the least time between two batches.
 	gatherTime = 25 * time.Millisecond
 	sweepEvery = 500 * time.Millisecond
-	// readTimeout bounds the snapshot and the lookups of a batch, which delay all other signals.
-	readTimeout = 2 * time.Second
 )
 
 // matcher matches changes with subscriptions. One goroutine owns it.
@@ -106,7 +105,7 @@ func (m *matcher) matchChanges(ctx context.Context) {
 	if b == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timing.Lookups.Duration())
 	defer cancel()
 	var trails map[*path]*trail
 	err := m.Database.Read(ctx, func(snapshot feed.Snapshot) error {

@@ -19,13 +19,17 @@ import (
 	"github.com/coder/websocket/wsjson"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/base/timing"
 	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 	"github.com/tidewire/tidewire/wire"
 )
 
-func TestMain(m *testing.M) { os.Exit(testenv.M{M: m}.Run()) }
+func TestMain(m *testing.M) {
+	timing.Lookups.Extend(testenv.Patience / 4) // A late lookup would signal everybody.
+	os.Exit(testenv.M{M: m}.Run())
+}
 
 const backendKey = "the-key-of-the-backend"
 

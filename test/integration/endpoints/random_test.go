@@ -44,7 +44,8 @@ type screen struct {
 func TestEachChangedResultIsSignalled(t *testing.T) {
 	t.Parallel()
 	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
-		g := &generator{Rand: testenv.Rand(t), kind: db.Kind, hasLateral: db.Kind == app.Postgres}
+		seed := testenv.Seed(t)
+		g := &generator{Rand: testenv.NewRand(seed, 0), kind: db.Kind, hasLateral: db.Kind == app.Postgres}
 		if db.Kind == app.MySQL {
 			g.hasLateral = !strings.Contains(db.Column("SELECT version()")[0], "MariaDB")
 		}
@@ -67,13 +68,17 @@ func TestEachChangedResultIsSignalled(t *testing.T) {
 		for round := 0; round < testenv.Size(12, 100) || time.Now().Before(end); round++ {
 			for i := range screens {
 				if s := &screens[i]; s.sid == "" {
-					s.statement = g.statement()
+					// Needless signals decide which screens are renewed, but not what a screen
+					// gets.
+					own := *g
+					own.Rand = testenv.NewRand(seed, uint64(1+round*len(screens)+i))
+					s.statement = own.statement()
 					answer := p.issue(s.statement)
 					if len(answer.Timed) > 0 {
 						t.Fatalf("%s is timed: %v", s.SQL, answer.Timed)
 					}
 					s.ticket, s.shown = answer.Ticket, p.result(s.statement)
-					if g.IntN(2) == 0 {
+					if own.IntN(2) == 0 {
 						s.sid = p.subscribe(s.ticket, "")
 					}
 				}
@@ -104,7 +109,7 @@ func TestEachChangedResultIsSignalled(t *testing.T) {
 				case isSignalled:
 					needless++
 					s.sid = ""
-				case g.IntN(4) == 0: // Statements without a result would otherwise fill all screens.
+				case (round+i)%4 == 0: // Statements without a result would otherwise fill all screens.
 					p.send(map[string]any{"type": "unsubscribe", "sid": s.sid})
 					s.sid = ""
 					fallthrough
