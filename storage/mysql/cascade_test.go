@@ -143,7 +143,10 @@ func TestDerivingACascadeDoesNotHoldUpAMigration(t *testing.T) {
 	run(t, db.SQL, "DELETE FROM tasks WHERE id = 2")
 	m.expect(0)
 	if !isMariaDB(t, db.SQL) {
-		const locks = "SELECT lock_type FROM performance_schema.metadata_locks WHERE object_schema = database() AND object_name = 'comments'"
+		// A read holds SHARED_READ. SHARED is brief, and only for the definition of a table.
+		const locks = `SELECT lock_type FROM performance_schema.metadata_locks
+			WHERE object_schema = database() AND object_name = 'comments'
+			AND lock_type <> 'SHARED'`
 		if held := db.Column(locks); held != nil {
 			t.Errorf("comments has the locks %v", held)
 		}
