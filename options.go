@@ -211,7 +211,9 @@ type Limits struct {
 	SubscriptionsPerTenant   int
 	Channels                 int // on this node; zero means 1,000,000
 	LiveQueriesPerConnection int // zero means 128
-	LiveQueries              int // pairs of a query and its input on this node; zero means 10,000
+	// pairs of a query and its input on this node; zero means one for each 16 KiB of LiveBytes, and
+	// at least 10,000
+	LiveQueries int
 	// waiting for one connection; zero means 1,024: a burst of FrameBurst publications is answered
 	// and echoed within it
 	QueueMessages int
@@ -233,9 +235,14 @@ type Limits struct {
 	// ones wait. Results over 16 MiB may together take three times as much memory. Zero means
 	// 256 MiB.
 	TotalResultBytes int
+	// LiveBytes is the budget for the results of the live queries on this node, with their related
+	// rows. At the budget, subscriptions that need a new result get a retryable error, and open
+	// ones continue. Zero means a third of the container's memory, or else of the machine's. If Go
+	// has a soft memory limit within that memory, zero means half of the soft limit.
+	LiveBytes int
 	// RelatedBytes is the budget for the includes, totals and inner rows of the live queries on
 	// this node. At the budget, subscriptions that need a new result with any of these get a
-	// retryable error, and open ones continue. Zero means no bound.
+	// retryable error, and open ones continue. Zero means LiveBytes.
 	RelatedBytes int
 	// RowGuards bounds the pairs of a row and an actor that row guards follow on this node. They do
 	// not count toward LiveQueries, and one client may hold half of them. Zero means 50,000.

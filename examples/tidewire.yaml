@@ -260,7 +260,7 @@ limits:
   subscriptions_per_tenant: 0 # no limit
   channels: 1000000
   live_queries_per_connection: 128
-  live_queries: 10000
+  live_queries: 0 # follows live_bytes
   queue_messages: 1024
   queue_bytes: 1048576
   dropped_frames: 32
@@ -271,7 +271,8 @@ limits:
   object_waits_per_client: 256
   result_bytes: 33554432
   total_result_bytes: 268435456
-  related_bytes: 0 # no limit; without this key, half of the memory limit if there is one
+  live_bytes: 0 # follows the memory of the container or machine
+  related_bytes: 0 # as much as live_bytes
   row_guards: 50000
   document_bytes: 512MiB
   mutation_bytes: 32MiB

@@ -114,7 +114,7 @@ groups:
         labels: {severity: ticket}
         annotations: {summary: An include or a total differed from the database.}
       - alert: TidewireQueryMemoryLow
-        expr: tidewire_live_related_bytes * sgn(tidewire_live_related_limit_bytes) - 0.8 * tidewire_live_related_limit_bytes > 0
+        expr: (tidewire_live_bytes - 0.8 * tidewire_live_limit_bytes > 0) or tidewire_live_related_bytes * sgn(tidewire_live_related_limit_bytes) - 0.8 * tidewire_live_related_limit_bytes > 0
         for: 10m
         labels: {severity: ticket}
         annotations: {summary: Live queries use most of their memory budget.}

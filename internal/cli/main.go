@@ -15,9 +15,9 @@ import (
 	"github.com/alecthomas/kong"
 	_ "golang.org/x/crypto/x509roots/fallback" // for machines without certificates, such as an empty container
 
+	"github.com/tidewire/tidewire/internal/base/memory"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/internal/server/configfile"
-	"github.com/tidewire/tidewire/internal/server/resources"
 )
 
 // Main runs the command that the arguments of the process name, and exits.
@@ -102,7 +102,7 @@ func (p *program) loadWithoutSecrets(path string) (config.Config, error) {
 
 // run runs the command in args. It is the whole program except for signals and the exit code.
 func run(ctx context.Context, args []string, getenv func(string) string, stdout, stderr io.Writer) error {
-	p := &program{getenv: getenv, environ: os.Environ, stdin: os.Stdin, stdout: stdout, stderr: stderr, containerMemory: resources.CgroupMemory}
+	p := &program{getenv: getenv, environ: os.Environ, stdin: os.Stdin, stdout: stdout, stderr: stderr, containerMemory: memory.Container}
 	return p.run(ctx, args)
 }
 

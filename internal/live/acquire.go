@@ -195,6 +195,7 @@ func (e *Engine) holdLocked(id ident, client string) (en *Entry, ready chan stru
 		return nil, nil, ErrEntries
 	}
 	en.refs++
+	id.t.pool.setIdle(en, 0)
 	en.mu.Lock()
 	defer en.mu.Unlock()
 	if !en.inUseLocked() {
@@ -314,7 +315,8 @@ func (en *Entry) release(timedOut bool) {
 		e.mu.Unlock()
 		return
 	}
-	en.ident.t.pool.shares.free(en)
+	pool := en.ident.t.pool
+	pool.shares.free(en)
 	en.mu.Lock()
 	en.setReleasedLocked(true)
 	cold := en.ready != nil
@@ -329,7 +331,15 @@ func (en *Entry) release(timedOut bool) {
 	if !en.lingering {
 		e.lingerLocked(en)
 	}
+	pool.setIdle(en, en.lingerWeightLocked())
+	var evicted []*Entry
+	for pool.idleBytes > int64(e.opts.LingerBytes) {
+		evicted = append(evicted, e.evictLocked(pool)) // Only a lingerer has a weight.
+	}
 	e.mu.Unlock()
+	for _, oldest := range evicted {
+		oldest.bury(nil)
+	}
 }
 
 // lingerLocked adds an entry to the lingerers, in the order in which they expire.
@@ -349,11 +359,15 @@ type lingerer struct {
 // evictLocked removes the entry that has lingered longest. It returns nil if no entry lingers.
 func (e *Engine) evictLocked(pool *pool) *Entry {
 	for len(pool.lingerers) > 0 {
-		en := pool.lingerers[0].en
+		en, at := pool.lingerers[0].en, pool.lingerers[0].at
 		pool.lingerers[0] = lingerer{}
 		pool.lingerers = pool.lingerers[1:]
 		en.lingering = false
-		if en.refs == 0 && !en.dead.Load() {
+		switch {
+		case en.refs > 0 || en.dead.Load():
+		case en.expires > at: // it was acquired and released again
+			e.lingerLocked(en)
+		default:
 			e.forgetLocked(en)
 			return en
 		}
@@ -430,6 +444,7 @@ func (e *Engine) fail(en *Entry, err error) {
 // forgetLocked removes an entry from the registry. The caller holds mu, and calls bury after
 // releasing it.
 func (e *Engine) forgetLocked(en *Entry) {
+	en.ident.t.pool.setIdle(en, 0)
 	if e.entries[en.ident] == en {
 		delete(e.entries, en.ident)
 		en.ident.t.pool.size--

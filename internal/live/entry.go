@@ -82,6 +82,7 @@ type Entry struct {
 	refs       int32           // guarded by e.mu
 	lingering  bool            // guarded by e.mu: the entry is among its pool's lingerers
 	expires    int64           // guarded by e.mu: when it ends unless it is acquired again
+	idleBytes  int64           // guarded by e.mu: its share of its pool's idleBytes
 }
 
 // ident identifies an entry.

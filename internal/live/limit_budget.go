@@ -6,51 +6,79 @@ import (
 	"slices"
 )
 
-// ErrBudget means that the includes, totals and inner rows of the engine's entries have reached
-// [Options.RelatedBytes], and that the new entry would add to them.
-var ErrBudget = errors.New("live: no memory for further includes, totals and inner rows")
+var (
+	// ErrBudget means that a new entry would add to a budget of memory that is used up. That is
+	// [Options.RelatedBytes], unless the error is also [ErrFull].
+	ErrBudget = errors.New("live: no memory for another result")
+	// ErrFull is the [ErrBudget] of [Options.LiveBytes].
+	ErrFull = fmt.Errorf("%w of any kind", ErrBudget)
+)
 
-// countOwnLocked notes the totals and the private includes that the entry keeps with a window,
-// which may be nil. The shared includes and the inner rows are counted where they follow the feed.
-// The caller holds logMu.
+// entryOverhead is about the memory of an entry without rows, with its bound query and its channel.
+const entryOverhead = 4 << 10
+
+// countOwnLocked notes the memory that the entry keeps with a window, which may be nil: its rows,
+// its totals and its private includes. The shared includes and the inner rows are counted where
+// they follow the feed. The caller holds logMu.
 func (en *Entry) countOwnLocked(w *entryWindow) {
-	bytes := 0
-	if w != nil && !w.borrowed && !en.dead.Load() {
-		bytes = int(w.tree.PrivateBytes())
+	related, rows := 0, 0
+	switch {
+	case w == nil || en.dead.Load():
+	case w.borrowed:
+		rows = entryOverhead
+	default:
+		rows = entryOverhead + w.Bytes
+		if w.Query.Nested == nil { // The size of a row with includes has its JSON already.
+			rows += w.JSONBytes
+		}
+		related = int(w.tree.PrivateBytes())
 		if w.totals != nil {
-			bytes += w.totals.Bytes()
+			related += w.totals.Bytes()
 		}
 	}
-	if bytes != en.ownBytes {
-		en.e.related.Add(bytes - en.ownBytes)
-		en.ownBytes = bytes
+	if related != en.ownBytes {
+		en.e.related.Add(related - en.ownBytes)
+		en.ownBytes = related
 	}
+	en.e.rowBytes.Add(int64(rows) - en.rowBytes.Swap(int64(rows)))
 }
 
-func (e *Engine) atBudget() bool {
-	return e.opts.RelatedBytes > 0 && e.related.Bytes() >= int64(e.opts.RelatedBytes)
+// liveBytes estimates the memory of all entries, with their related rows.
+func (e *Engine) liveBytes() int64 { return e.rowBytes.Load() + e.related.Bytes() }
+
+// overBudget returns an error if a budget is used up that may refuse the entry.
+func (e *Engine) overBudget(en *Entry) error {
+	const format = "%w: %s: %s take %d of %d bytes"
+	name := en.ident.t.def.Name
+	if used, most := e.liveBytes(), int64(e.opts.LiveBytes); most > 0 && used >= most && en.asksForBudget(anyRows) {
+		return fmt.Errorf(format, ErrFull, name, "results", used, most)
+	}
+	if used, most := e.related.Bytes(), int64(e.opts.RelatedBytes); most > 0 && used >= most && en.asksForBudget(relatedRows) {
+		return fmt.Errorf(format, ErrBudget, name, "includes, totals and inner rows", used, most)
+	}
+	return nil
 }
 
-// refuseAtBudget ends an entry whose first read is due while the budget is used up, and reports
+// refuseAtBudget ends an entry whose first read is due while a budget is used up, and reports
 // whether it did. Entries without holders give up their memory first.
 //
 // The decision is made now and not in Acquire, because many calls can wait for their reads at once,
 // as after a restart. Each of them would have found the memory free.
 func (e *Engine) refuseAtBudget(en *Entry) bool {
-	if !e.atBudget() || !en.asksForBudget() {
-		return false
-	}
-	e.dependents.freeIdle()
-	for e.atBudget() {
+	for e.overBudget(en) != nil {
+		e.dependents.freeIdle()
+		err := e.overBudget(en)
+		if err == nil {
+			break
+		}
 		e.mu.Lock()
 		evicted := e.evictLocked(&e.pool)
 		e.mu.Unlock()
 		if evicted == nil {
-			e.fail(en, fmt.Errorf("%w: %s: they take %d of %d bytes", ErrBudget, en.ident.t.def.Name, e.related.Bytes(), e.opts.RelatedBytes))
+			e.fail(en, err)
 			return true
 		}
 		evicted.bury(nil)
-		e.dependents.freeIdle()
 	}
 	return false
 }
@@ -62,21 +90,36 @@ func (d *dependents) freeIdle() {
 	d.includes.FreeIdle()
 }
 
-// asksForBudget reports whether the entry is a new result that will keep related rows, and that no
-// open or returning subscription needs. Row checks have a limit of their own.
-func (en *Entry) asksForBudget() bool {
+// anyRows and relatedRows report whether the entries of a plan add to a budget.
+func anyRows(*plan) bool { return true }
+
+func relatedRows(p *plan) bool { return p.kind.hasInnerRows() || p.q.Nested != nil }
+
+// asksForBudget reports whether the entry is a new result that adds to a budget, and that no open
+// or returning subscription needs. Row checks have a limit of their own.
+func (en *Entry) asksForBudget(adds func(*plan) bool) bool {
+	en.mu.Lock()
+	asks := en.ready != nil && adds(en.plan)
+	en.mu.Unlock()
 	switch outlet := en.outlet.(type) {
 	case subscribers:
-		return !en.admitted.Load() && en.isNewWithRelatedRows()
+		return asks && !en.admitted.Load()
 	case *sharedResult:
-		admitted := func(v *viewer) bool { return !v.en.asksForBudget() }
-		return en.isNewWithRelatedRows() && !slices.ContainsFunc(outlet.list(), admitted)
+		admitted := func(v *viewer) bool { return !v.en.asksForBudget(adds) }
+		return asks && !slices.ContainsFunc(outlet.list(), admitted)
 	}
 	return false
 }
 
-func (en *Entry) isNewWithRelatedRows() bool {
-	en.mu.Lock()
-	defer en.mu.Unlock()
-	return en.ready != nil && (en.plan.kind.hasInnerRows() || en.plan.q.Nested != nil)
+// lingerWeightLocked estimates the memory that the end of an entry would free. Viewers divide their
+// shared entry. Related rows belong to no single entry, so each gets a part in proportion to its
+// own rows. Large entries have a bound of their own, and weigh as if they were not large. The
+// caller holds the engine's mu.
+func (en *Entry) lingerWeightLocked() int64 {
+	rows := en.rowBytes.Load()
+	if shared := en.sharedEntry(); shared != nil {
+		rows += shared.rowBytes.Load() / int64(max(1, shared.outlet.(*sharedResult).size()))
+	}
+	part := float64(rows) / float64(max(1, rows, en.e.rowBytes.Load()))
+	return min(rows+int64(part*float64(en.e.related.Bytes())), largeEntryBytes)
 }

@@ -36,6 +36,13 @@ type pool struct {
 	size      int // the entries, those that linger included
 	shares    shares
 	lingerers []lingerer // the one that ends first stands first
+	idleBytes int64      // the weight of the entries that nobody holds
+}
+
+// setIdle notes the weight of an entry that nobody holds, or zero for any other.
+func (p *pool) setIdle(en *Entry, bytes int64) {
+	p.idleBytes += bytes - en.idleBytes
+	en.idleBytes = bytes
 }
 
 func newPool(most int) pool { return pool{most: most, shares: shares{of: map[string]int{}}} }

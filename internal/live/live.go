@@ -105,6 +105,10 @@ type Options struct {
 	// not fit fails with [ErrMemory]. They linger only while they use at most half of it. Zero
 	// means no bound.
 	LargeBytes int
+	// LiveBytes is the budget for all entries with their related rows, as [Stats.Bytes] estimates
+	// them. At the budget, a new entry fails with [ErrFull]. Existing entries continue, and may
+	// grow. Zero means no bound.
+	LiveBytes int
 	// RelatedBytes is the budget for the includes, totals and inner rows of all entries, as
 	// [Stats.Related] estimates them. At the budget, a new entry that would add to them fails with
 	// [ErrBudget]. Existing entries continue, and may grow. Zero means no bound.
@@ -123,6 +127,9 @@ type Options struct {
 	// no read; after any other, the next [Engine.Acquire] waits for a read. Zero means 30 s,
 	// negative ends it at once.
 	Linger time.Duration
+	// LingerBytes bounds the memory of the entries that linger. Beyond it, those that were released
+	// first end. Zero means 64 MiB.
+	LingerBytes int
 
 	// ReadTimeout bounds a read of the database. Zero means 30 s.
 	ReadTimeout time.Duration
@@ -207,7 +214,8 @@ type Engine struct {
 	retained   atomic.Int64
 	retention  retention
 	large      largeEntries
-	related    held.Ledger // its rows are guarded by the mu of dependents
+	related    held.Ledger  // its rows are guarded by the mu of dependents
+	rowBytes   atomic.Int64 // the memory of the entries without their related rows
 	epochs     atomic.Uint64
 	workers    workers
 	reads      reads
@@ -238,6 +246,7 @@ func New(o Options) *Engine {
 	orElse(&o.RetainBytes, 64<<20)
 	orElse(&o.RecentBytes, 4<<20)
 	orElse(&o.Linger, 30*time.Second)
+	orElse(&o.LingerBytes, 64<<20)
 	orElse(&o.ReadTimeout, 30*time.Second)
 	orElse(&o.Reads, 4)
 	orElse(&o.ReadGroup, 1000)

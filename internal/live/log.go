@@ -33,7 +33,8 @@ type history struct {
 	undecided bool
 
 	largeBytes atomic.Int64 // its share of the engine's large entries; changed under logMu
-	ownBytes   int          // see [Entry.countOwnLocked]
+	ownBytes   int          // its share of the related rows: see [Entry.countOwnLocked]
+	rowBytes   atomic.Int64 // its share of the engine's rowBytes; changed under logMu
 
 	// snapMu is held while a snapshot or a delta is made, so that callers share it. It is taken
 	// before the table's mu and logMu.

@@ -12,6 +12,8 @@ type Stats struct {
 	Lingering int   // now: about how many of Entries linger
 	Pending   int   // now: transactions that wait for a worker, counted once for each entry
 	Retained  int64 // now: bytes of patches and encoded snapshots
+	// Bytes estimates the memory of all entries now, and Limit is [Options.LiveBytes].
+	Bytes, Limit int64
 	// Related estimates the bytes that includes, totals and inner rows take now, and RelatedLimit
 	// is [Options.RelatedBytes].
 	Related, RelatedLimit int64
@@ -71,6 +73,7 @@ func (e *Engine) Stats() Stats {
 	e.mu.Unlock()
 	return Stats{
 		Entries: entries, Shared: shared, Lingering: lingering, Pending: int(e.pending.Load()), Retained: e.retained.Load(),
+		Bytes: e.liveBytes(), Limit: int64(e.opts.LiveBytes),
 		Related: e.related.Bytes(), RelatedLimit: int64(e.opts.RelatedBytes), OverBudget: c.overBudget.Load(),
 		Audits: c.audits.Load(), Differences: c.differences.Load(),
 		Outage: e.outage.active.Load(), Overloaded: e.outage.overload.active.Load(), Outages: c.outages.Load(),

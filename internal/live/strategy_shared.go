@@ -145,6 +145,12 @@ func (s *sharedResult) list() []*viewer {
 	return slices.AppendSeq(make([]*viewer, 0, len(s.viewers)), maps.Keys(s.viewers))
 }
 
+func (s *sharedResult) size() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.viewers)
+}
+
 // joinShared adds a viewer to the shared result for its input, which it makes if there is none. The
 // caller later calls [sharedResult.leave].
 func (e *Engine) joinShared(v *viewer, p *plan) (*sharedResult, error) {

@@ -232,7 +232,7 @@ func (n *Node) initSources(table dialect.Table) []source.Source {
 			RowSecurity:   o.RowSecurity,
 			PerConnection: l.LiveQueriesPerConnection, Entries: l.LiveQueries,
 			QueueMessages: l.QueueMessages, MaxMessage: l.largestMessage(),
-			ResultBytes: l.ResultBytes, TotalResultBytes: l.TotalResultBytes, RelatedBytes: l.RelatedBytes,
+			ResultBytes: l.ResultBytes, TotalResultBytes: l.TotalResultBytes, LiveBytes: l.LiveBytes, RelatedBytes: l.RelatedBytes,
 			ReachTimeout: o.CommandTimeout, OptionalClaims: o.OptionalClaims,
 		})
 		n.endpoints = endpoints.New(endpoints.Config{

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/base/memory"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/node/mutations"
@@ -97,6 +98,7 @@ type Limits struct {
 	ObjectWaitsPerClient     int
 	ResultBytes              int
 	TotalResultBytes         int
+	LiveBytes                int
 	RelatedBytes             int
 	RowGuards                int
 	DocumentBytes            int
@@ -104,7 +106,14 @@ type Limits struct {
 	SignalsPerSecond         int
 }
 
+// bytesPerResult relates the default number of results to their budget. Most results are larger,
+// so the budget is reached first.
+const bytesPerResult = 16 << 10
+
 func (o Options) withDefaults() Options {
+	if o.Limits.LiveBytes <= 0 {
+		o.Limits.LiveBytes = memory.ForLiveQueries()
+	}
 	for _, d := range []struct {
 		p *int
 		v int
@@ -117,7 +126,8 @@ func (o Options) withDefaults() Options {
 		{&o.Limits.ChannelsPerConnection, 64},
 		{&o.Limits.Channels, 1_000_000},
 		{&o.Limits.LiveQueriesPerConnection, 128},
-		{&o.Limits.LiveQueries, 10_000},
+		{&o.Limits.LiveQueries, max(10_000, o.Limits.LiveBytes/bytesPerResult)},
+		{&o.Limits.RelatedBytes, o.Limits.LiveBytes},
 		{&o.Limits.QueueMessages, 1024},
 		{&o.Limits.QueueBytes, 1 << 20},
 		{&o.Limits.DroppedFrames, 32},

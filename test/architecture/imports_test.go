@@ -124,7 +124,7 @@ var pure = []string{"internal/db/walltime", "internal/db/sqltext", "internal/db/
 // drivers are known to internal/cli, and to the packages that are about them.
 var drivers = map[string][]string{
 	"github.com/alecthomas/kong":       nil,
-	"github.com/KimMachineGun":         {"internal/server/resources"},
+	"github.com/KimMachineGun":         {"internal/base/memory"},
 	"github.com/knadh/koanf":           {"internal/server/config", "internal/server/configfile"},
 	"cel.dev/cel-go":                   {"internal/server/celrules", "internal/server"},
 	"github.com/ncruces/go-sqlite3":    {"storage/sqlite", "internal/cli/testdb"},

@@ -90,8 +90,8 @@ type Config struct {
 	// TotalResultBytes bounds the frames that are being sent in parts together; further ones
 	// wait. Large results may take three times as much memory. Zero means one at a time.
 	TotalResultBytes int
-	// RelatedBytes is that of [live.Options]. It may be zero.
-	RelatedBytes int
+	// LiveBytes and RelatedBytes are those of [live.Options]. They may be zero.
+	LiveBytes, RelatedBytes int
 
 	// OptionalClaims are the claims that are never reported as missing. It may be empty.
 	OptionalClaims []string
@@ -144,6 +144,7 @@ func New(c Config) *Queries {
 		Edits:         true,
 		MaxEntryBytes: qs.entryBytes(),
 		LargeBytes:    qs.largeBytes(),
+		LiveBytes:     c.LiveBytes,
 		RelatedBytes:  c.RelatedBytes,
 
 		StaleAfter:     staleAfter,
@@ -318,7 +319,7 @@ func (qs *Queries) explain(name string, err error) error {
 		qs.warnTooLarge(name, err)
 	}
 	if errors.Is(err, live.ErrBudget) {
-		qs.tooLarge.Warn("a subscription is refused at limits.related_bytes; raise it, or add a node", fmt.Sprintf("query %q", name))
+		qs.tooLarge.Warn("a subscription is refused at "+budgetKey(err)+"; raise it, or add a node", fmt.Sprintf("query %q", name))
 	}
 	if errors.Is(err, live.ErrEntries) {
 		qs.failures.Warn("a subscription is refused at limits.live_queries; raise it, or add a node", "query", name)
@@ -327,6 +328,14 @@ func (qs *Queries) explain(name string, err error) error {
 		qs.failures.Error("a live query could not be served", "query", name, "error", e.Err)
 	}
 	return e
+}
+
+// budgetKey returns the setting that has caused a [live.ErrBudget].
+func budgetKey(err error) string {
+	if errors.Is(err, live.ErrFull) {
+		return "limits.live_bytes"
+	}
+	return "limits.related_bytes"
 }
 
 // warnTooLarge logs that a client did not get a result because of its size.
@@ -348,7 +357,7 @@ func (qs *Queries) toldOf(err error) *wire.Error {
 	case errors.Is(err, live.ErrMemory):
 		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node has no memory for another large result (limits.total_result_bytes)", Retry: wire.RetryLater}
 	case errors.Is(err, live.ErrBudget):
-		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node has no memory for another live query (limits.related_bytes)", Retry: wire.RetryLater}
+		return &wire.Error{Code: wire.CodeSubscriptionLimit, Message: "the node has no memory for another live query (" + budgetKey(err) + ")", Retry: wire.RetryLater}
 	case errors.Is(err, budget.ErrBehind):
 		return wire.Busy(wire.CodeDatabaseUnavailable, budget.ErrBehind.Error())
 	case errors.Is(err, live.ErrRows):

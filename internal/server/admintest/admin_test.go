@@ -106,15 +106,22 @@ func TestFindingsAppearAndDisappear(t *testing.T) {
 }
 
 func TestQueriesThatUseUpTheirMemoryAreAFinding(t *testing.T) {
-	withNode(t, func(n *node) {
-		among := query.Definition{Name: "among", From: "public.cards", Where: "org IN (SELECT org FROM public.cards WHERE id = $id)"}
-		must(t, n.Query(tidewire.Query{Definition: among, Guard: tidewire.Public}))
-		n.call("key-view", "GET /findings").want("!QUERY_MEMORY_LOW")
-		n.call("user", `GET /queries/among/events?input={"id":"1"}`).want("snapshot")
-		n.call("key-view", "GET /findings").want("QUERY_MEMORY_LOW", "At the limit, it refuses")
-		n.call("user", `GET /queries/among/events?input={"id":"2"}`).want("limits.related_bytes")
-		n.call("key-view", "GET /findings").want("QUERY_MEMORY_LOW", "critical", "it has refused: 1")
-	}, func(o *tidewire.Options) { o.Limits.RelatedBytes = 1 })
+	for key, limits := range map[string]tidewire.Limits{"limits.related_bytes": {RelatedBytes: 1}, "limits.live_bytes": {LiveBytes: 1}} {
+		t.Run(key, func(t *testing.T) {
+			withNode(t, func(n *node) {
+				among := query.Definition{Name: "among", From: "public.cards", Where: "org IN (SELECT org FROM public.cards WHERE id = $id)"}
+				must(t, n.Query(tidewire.Query{Definition: among, Guard: tidewire.Public}))
+				n.call("key-view", "GET /findings").want("!QUERY_MEMORY_LOW")
+				n.call("user", `GET /queries/among/events?input={"id":"1"}`).want("snapshot")
+				n.call("key-view", "GET /findings").want("QUERY_MEMORY_LOW", "At the limit, it refuses", key)
+				n.call("user", `GET /queries/among/events?input={"id":"2"}`).want(key)
+				n.call("key-view", "GET /findings").want("QUERY_MEMORY_LOW", "critical", "it has refused: 1")
+			}, func(o *tidewire.Options) {
+				o.Limits.RelatedBytes = limits.RelatedBytes
+				o.Limits.LiveBytes = limits.LiveBytes
+			})
+		})
+	}
 }
 
 func TestOverflowNamesTheChannel(t *testing.T) {

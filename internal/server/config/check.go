@@ -290,7 +290,7 @@ func (c *Config) checkMutations() error {
 // mayBeZero are the numbers and durations for which zero means none. All others must be positive.
 var mayBeZero = []string{
 	"limits.subscriptions_per_tenant", "timing.presence_grace", "timing.drain_window", "auth.jwt.leeway",
-	"postgres.read_connections", "postgres.write_connections", keyRelatedBytes,
+	"postgres.read_connections", "postgres.write_connections", "limits.live_queries", keyLiveBytes, keyRelatedBytes,
 }
 
 // atLeast and atMost bound values whose limits are not zero.

@@ -364,6 +364,7 @@ type limitsConfig struct {
 	ObjectWaitsPerClient     int `koanf:"object_waits_per_client" yaml:"object_waits_per_client"`
 	ResultBytes              int `koanf:"result_bytes" yaml:"result_bytes"`
 	TotalResultBytes         int `koanf:"total_result_bytes" yaml:"total_result_bytes"`
+	LiveBytes                int `koanf:"live_bytes" yaml:"live_bytes"`
 	RelatedBytes             int `koanf:"related_bytes" yaml:"related_bytes"`
 	RowGuards                int `koanf:"row_guards" yaml:"row_guards"`
 	DocumentBytes            int `koanf:"document_bytes" yaml:"document_bytes"`
@@ -412,7 +413,7 @@ func Defaults() Config {
 		Streams: streamsConfig{Channels: "memory", Objects: "sqlite:tidewire-objects.db", FileBytes: 4 << 30},
 		Limits: limitsConfig{
 			Connections: 250_000, AcceptsPerSecond: 1000, AcceptBurst: 2000, FrameBytes: 256 << 10, FramesPerSecond: 64, FrameBurst: 256,
-			ChannelsPerConnection: 64, Channels: 1_000_000, LiveQueriesPerConnection: 128, LiveQueries: 10_000, QueueMessages: 1024, QueueBytes: 1 << 20, DroppedFrames: 32,
+			ChannelsPerConnection: 64, Channels: 1_000_000, LiveQueriesPerConnection: 128, QueueMessages: 1024, QueueBytes: 1 << 20, DroppedFrames: 32,
 			ResultBytes: 32 << 20, TotalResultBytes: 256 << 20, RowGuards: 50_000, DocumentBytes: 512 << 20, MutationBytes: 32 << 20,
 			SignalsPerSecond: 100,
 			PresenceBytes:    1024, StateBytes: 1024, PublishBatch: 1000, ObjectWaits: 10_000, ObjectWaitsPerClient: 256,

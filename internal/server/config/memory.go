@@ -1,8 +1,6 @@
 package config
 
 import (
-	"math"
-
 	"github.com/knadh/koanf/providers/confmap"
 	"github.com/knadh/koanf/v2"
 )
@@ -10,6 +8,7 @@ import (
 const (
 	keyResultBytes      = "limits.result_bytes"
 	keyTotalResultBytes = "limits.total_result_bytes"
+	keyLiveBytes        = "limits.live_bytes"
 	keyRelatedBytes     = "limits.related_bytes"
 	keyDocumentBytes    = "limits.document_bytes"
 
@@ -49,8 +48,6 @@ type Lowered struct {
 // MemoryFit is the outcome of [Config.FitMemory].
 type MemoryFit struct {
 	Lowered []Lowered
-	// RelatedBytes is the default that was chosen for limits.related_bytes, or zero.
-	RelatedBytes int
 	// Excessive has the given keys of budgets that can together take more than the whole memory,
 	// namely Need bytes.
 	Excessive []string
@@ -63,9 +60,6 @@ type MemoryFit struct {
 // Both shrink by the same factor. In 1 GiB, for example, the 1,024 MiB of results and the 512 MiB
 // of documents are halved. A budget that is given and smaller leaves the other more. One that is
 // larger takes nothing away, because the node may never use it.
-//
-// Related rows have no bound unless the memory is limited. They then get half of it. Results repeat
-// those rows as JSON, and the collector needs room, so a node with more is about to run out.
 func (c *Config) FitMemory(memory int64, given func(key string) bool) (fit MemoryFit) {
 	if c.Database == "" {
 		return fit
@@ -90,11 +84,6 @@ func (c *Config) FitMemory(memory int64, given func(key string) bool) (fit Memor
 	lower(keyTotalResultBytes, &l.TotalResultBytes, resultBytes)
 	lower(keyDocumentBytes, &l.DocumentBytes, max(forDocuments, leastDocumentBytes))
 
-	if !given(keyRelatedBytes) {
-		fit.RelatedBytes = int(min(memory/2, math.MaxInt))
-		l.RelatedBytes = fit.RelatedBytes
-	}
-
 	keys := []string{keyResultBytes, keyTotalResultBytes}
 	fit.Need = resultFactor * int64(max(l.ResultBytes, l.TotalResultBytes))
 	if len(c.Documents) > 0 {
@@ -105,6 +94,10 @@ func (c *Config) FitMemory(memory int64, given func(key string) bool) (fit Memor
 		if given(key) && fit.Need > memory {
 			fit.Excessive = append(fit.Excessive, key)
 		}
+	}
+	if int64(l.LiveBytes) > memory {
+		fit.Excessive = append(fit.Excessive, keyLiveBytes)
+		fit.Need += int64(l.LiveBytes)
 	}
 	if int64(l.RelatedBytes) > memory {
 		fit.Excessive = append(fit.Excessive, keyRelatedBytes)

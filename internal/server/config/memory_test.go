@@ -30,6 +30,7 @@ func TestDefaultsAreLoweredOnlyWhereTheyDoNotFit(t *testing.T) {
 		{"the default is given", documents + "limits: {total_result_bytes: 256MiB}", nil, 1024, "32 256 256 [limits.total_result_bytes]"},
 		{"by the environment", documents, map[string]string{"TIDEWIRE_LIMITS_DOCUMENT_BYTES": "2GiB"}, 1024, "32 128 2048 [limits.document_bytes]"},
 		{"too many related rows", queries + "limits: {related_bytes: 2GiB}", nil, 1024, "32 192 512 [limits.related_bytes]"},
+		{"too many results", queries + "limits: {live_bytes: 2GiB}", nil, 1024, "32 192 512 [limits.live_bytes]"},
 		{"one result is too large", queries + "limits: {result_bytes: 256MiB}", nil, 512, "256 96 384 [limits.result_bytes]"},
 	} {
 		getenv := func(name string) string { return c.env[name] }
@@ -44,26 +45,6 @@ func TestDefaultsAreLoweredOnlyWhereTheyDoNotFit(t *testing.T) {
 		fit, l := cfg.FitMemory(c.memoryMiB<<20, given), &cfg.Limits
 		if got := fmt.Sprint(l.ResultBytes>>20, l.TotalResultBytes>>20, l.DocumentBytes>>20, fit.Excessive); got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
-		}
-	}
-}
-
-func TestRelatedRowsGetHalfOfTheMemoryUnlessTheirBudgetIsGiven(t *testing.T) {
-	t.Parallel()
-	getenv := func(string) string { return "" }
-	for limits, want := range map[string]int{"{}": 512 << 20, "{related_bytes: 0}": 0, "{related_bytes: 700MiB}": 700 << 20} {
-		file := []byte("database: sqlite:app.db\nlimits: " + limits)
-		cfg, err := Decode(file, getenv, nil)
-		if err != nil {
-			t.Fatalf("%s: %v", limits, err)
-		}
-		given, err := GivenKeys(file, getenv)
-		if err != nil {
-			t.Fatalf("%s: %v", limits, err)
-		}
-		cfg.FitMemory(1<<30, given)
-		if got := cfg.Limits.RelatedBytes; got != want {
-			t.Errorf("%s: related_bytes = %d, want %d", limits, got, want)
 		}
 	}
 }

@@ -2,13 +2,10 @@
 package resources
 
 import (
-	"errors"
 	"log/slog"
-	"math"
 	"runtime/debug"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
-
+	"github.com/tidewire/tidewire/internal/base/memory"
 	"github.com/tidewire/tidewire/internal/base/units"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/internal/server/configfile"
@@ -17,15 +14,6 @@ import (
 // softLimitPercent leaves a part of the container's memory for what Go's collector does not count,
 // such as socket buffers and SQLite's pages.
 const softLimitPercent = 90
-
-// CgroupMemory returns the memory limit of the process's cgroup, or zero if there is none.
-func CgroupMemory() (int64, error) {
-	limit, err := memlimit.FromCgroup()
-	if errors.Is(err, memlimit.ErrNoLimit) || errors.Is(err, memlimit.ErrNoCgroup) || errors.Is(err, memlimit.ErrCgroupsNotSupported) {
-		return 0, nil
-	}
-	return int64(min(limit, math.MaxInt64)), err
-}
 
 // Memory says how much memory the process may use.
 type Memory struct {
@@ -38,24 +26,24 @@ type Memory struct {
 // Fit adapts the defaults of a loaded configuration, and Go's collector, to the memory that
 // the process may use.
 func (m Memory) Fit(file *configfile.Loader, cfg *config.Config, logger *slog.Logger) error {
-	memory, source := m.limit(logger)
-	if memory == 0 {
-		return nil
+	usable, source := m.limit(logger)
+	if usable == 0 {
+		usable, source = memory.Machine(), "machine"
 	}
 	given, err := file.GivenKeys()
 	if err != nil {
 		return err
 	}
-	fit := cfg.FitMemory(memory, given)
+	fit := cfg.FitMemory(usable, given)
 	for _, l := range fit.Lowered {
-		logger.Info("a default is lowered to fit the memory limit", "key", l.Key, "from", l.From, "to", l.To, "memory", memory, "source", source)
+		logger.Info("a default is lowered to fit the memory limit", "key", l.Key, "from", l.From, "to", l.To, "memory", usable, "source", source)
 	}
-	if fit.RelatedBytes > 0 {
-		logger.Info("a default follows the memory limit", "key", "limits.related_bytes", "to", fit.RelatedBytes, "memory", memory, "source", source)
+	if cfg.Database != "" && cfg.Limits.LiveBytes == 0 {
+		logger.Info("a default follows the memory limit", "key", "limits.live_bytes", "to", memory.ForLiveQueries(), "memory", usable, "source", source)
 	}
 	if len(fit.Excessive) > 0 {
 		logger.Warn("these settings allow more memory than the process may use; lower them, or raise its limit",
-			"keys", fit.Excessive, "need", fit.Need, "memory", memory, "source", source)
+			"keys", fit.Excessive, "need", fit.Need, "memory", usable, "source", source)
 	}
 	return nil
 }
