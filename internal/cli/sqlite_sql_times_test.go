@@ -53,3 +53,24 @@ func TestSQLiteStatementsCompareAndStoreInstants(t *testing.T) {
 		})
 	}
 }
+
+// PostgreSQL also takes the day that the text names, whatever its offset.
+func TestSQLiteStoresTheDayThatAnInputNames(t *testing.T) {
+	t.Parallel()
+	b := newWriteBed(t, "sqlite", "CREATE TABLE events (id INTEGER PRIMARY KEY, day DATE)")
+	b.node = serve(t, b.config+`
+entities: [{name: event, from: events, visible: "TRUE", write: "TRUE", writable: [day]}]
+mutations:
+  - {name: plain, sql: "INSERT INTO events VALUES ($id, $day)", guard: public}
+  - {name: declared, entity: event, insert: {id: $id, day: $day}, guard: public}
+`, nil)
+	id := 0
+	for _, day := range []string{"2027-03-01T00:00:00+02:00", "2027-03-01T23:00:00-05:00"} {
+		for _, mutation := range []string{"plain", "declared"} { // The first one finds no row.
+			id++
+			wantInText(t, b.write(1, mutation, fmt.Sprintf(`{"id":%d,"day":%q}`, id, day)), "200 ")
+		}
+	}
+	b.sql(`CREATE TABLE proof (days CHECK (days IS '2027-03-01'));
+		INSERT INTO proof SELECT group_concat(DISTINCT day) FROM events`)
+}

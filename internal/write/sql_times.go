@@ -64,9 +64,12 @@ func (w *Write) withStoredTimes(
 }
 
 // storedTime returns a parameter that is a time in the format of a column's rows, or else in that
-// of its default. Without either, the text becomes the column's format.
+// of its default. Without either, a DATE gets a date, and any other column the text as it is.
 func storedTime(c row.Column, sample timeformat.Sample, param, text string) (any, error) {
 	sample.Format = cmp.Or(sample.Format, timeformat.OfDefault(c))
+	if sample.Format == "" && timeformat.Of(c) == timeformat.Date {
+		sample.Format = timeformat.Date
+	}
 	at, isInstant := timeformat.ParseInstant(text)
 	isInFormat := !isInstant && sample.Format == timeformat.OfValue(row.TextValue(text))
 	switch {

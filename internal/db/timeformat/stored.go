@@ -27,7 +27,7 @@ func ParseZoneless(text string) (_ time.Time, isTime bool) {
 		return at, true // This keeps microseconds.
 	}
 	millis, isTime := ofText(text)
-	return time.UnixMilli(int64(millis)), isTime
+	return time.UnixMilli(int64(millis)).UTC(), isTime
 }
 
 // InstantOfJSON is [ParseInstant] for a JSON value.
@@ -78,6 +78,9 @@ func fractionOf(v row.Value) string {
 // JSON returns a time in the sampled form. A text gets more digits if the time needs them: Rails
 // and Django write six, but none for a whole second.
 func (s Sample) JSON(at time.Time) (json.RawMessage, error) {
+	if s.Format == Date { // As in PostgreSQL, the day is the one in the time's own zone.
+		return json.Marshal(at.Format(time.DateOnly))
+	}
 	at = at.UTC()
 	digits := s.Digits
 	if !at.Equal(at.Truncate(s.unit())) {
@@ -101,7 +104,7 @@ func (s Sample) JSON(at time.Time) (json.RawMessage, error) {
 
 // Present is [Sample.JSON] for the current time, which needs no more digits than other rows have.
 func (s Sample) Present(at time.Time) (json.RawMessage, error) {
-	at = at.Truncate(time.Millisecond)
+	at = at.UTC().Truncate(time.Millisecond)
 	if s.Format == SQL {
 		at = at.Truncate(s.unit())
 	}
