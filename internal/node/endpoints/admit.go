@@ -93,10 +93,10 @@ func (m *matcher) missedBy(sub *subscription) state {
 	missed := waiting
 	for i := range sub.postings {
 		p, hash := sub.postings[i].path, sub.postings[i].hash
-		if sub.minds(p.table(), from(p.hits[hash], sub.since)) {
+		if sub.meet(p.table(), from(p.hits[hash], sub.since)) {
 			return dueByKey
 		}
-		if sub.minds(p.table(), from(p.untraced, sub.since)) {
+		if sub.meet(p.table(), from(p.untraced, sub.since)) {
 			missed = dueWide
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/node/source"
+	"github.com/tidewire/tidewire/wire"
 )
 
 type namedClient struct {
@@ -70,5 +71,50 @@ func TestChangesStayWithinTheirMemory(t *testing.T) {
 	}
 	if !r.evict(r.floor.add(2*ringTime)) || r.bytes != 0 || r.floor != 20 {
 		t.Errorf("after two minutes, the ring has %d bytes above %d", r.bytes, r.floor)
+	}
+}
+
+func TestWaitingTicketsStayWithinTheirMemory(t *testing.T) {
+	t.Parallel()
+	s, long := withTables(), sampleTicket()
+	long.watches[0].hashes = make([]uint32, 4000)
+	sealed, _ := s.sealer.seal(&long, "")
+	subscribe := func() (source.Subscription, error) {
+		command := wire.Command{Ticket: sealed}
+		sub, _ := s.Subscribe(&namedClient{}, command)
+		return sub, sub.Begin(command)
+	}
+	var admitted source.Subscription
+	for range 2000 {
+		sub, err := subscribe()
+		if err == nil {
+			admitted = sub
+			continue
+		}
+		sub.End(nil)
+		admitted.End(nil)
+		if _, err := subscribe(); err != nil {
+			t.Errorf("after another has ended, a subscription gets %v", err)
+		}
+		return
+	}
+	t.Error("a node admits 8 million hashes")
+}
+
+func TestADelayedDoubtfulChangeEndsItsTicketOnTime(t *testing.T) {
+	t.Parallel()
+	first := newClock().now()
+	sub := &subscription{
+		service: withTables(), client: &namedClient{}, expires: first.add(clockLife),
+		ownWrites: map[row.Name]ownWrite{tasks: {inserts: true}},
+	}
+	insertAt := func(stamp instant) []*change {
+		return []*change{{feed.Change{Op: feed.Insert, Table: &row.Table{}}, &batch{stamp: stamp}}}
+	}
+	if !sub.meet(tasks, insertAt(first)) || sub.meet(tasks, insertAt(first+1)) {
+		t.Error("the first insert must signal at once, and the second must not")
+	}
+	if sub.expires != (first + 1).add(timedLife) {
+		t.Errorf("the subscription expires after %d µs", sub.expires-first)
 	}
 }

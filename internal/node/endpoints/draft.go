@@ -95,7 +95,7 @@ func (d *draft) addTimed(why finding.Finding) {
 // addWatch adds a path, and the rest of it from each later step.
 func (d *draft) addWatch(w analysis.Watch) {
 	switch table := w.Path[0].Table; {
-	case w.Unindexed != nil:
+	case w.Unindexed != nil && d.schema.table(w.Unindexed.Table) != nil:
 		d.whole[table] = unindexedFinding(table, d.schema.byName[w.Unindexed.Table], w.Unindexed.In)
 		return
 	case w.Path.IsWhole():

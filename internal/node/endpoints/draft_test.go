@@ -33,20 +33,35 @@ func withTables() *Service {
 
 func TestTheLifeOfATicket(t *testing.T) {
 	t.Parallel()
-	for sql, want := range map[string]time.Duration{
-		"SELECT * FROM tasks":                            time.Hour,
-		"SELECT * FROM tasks; INSERT INTO comments":      time.Hour,
-		"SELECT * FROM tasks; UPDATE tasks SET seen = 1": 5 * time.Minute,
-		"SELECT now()":                                   5 * time.Minute,
-		"SELECT now() FROM titles":                       30 * time.Second,
-		"SELECT anything()":                              30 * time.Second,
-		"SELECT * FROM tasks, titles, not_described_yet": 250 * time.Millisecond,
+	for _, c := range []struct {
+		sql  string
+		want time.Duration
+	}{
+		{"SELECT * FROM tasks", time.Hour},
+		{"SELECT * FROM tasks; INSERT INTO comments", time.Hour},
+		{"SELECT * FROM tasks; UPDATE tasks SET seen = 1", 5 * time.Minute},
+		{"SELECT now()", 5 * time.Minute},
+		{"SELECT now() FROM titles", 30 * time.Second},
+		{"SELECT anything()", 30 * time.Second},
+		{"SELECT * FROM tasks, titles, not_described_yet", 250 * time.Millisecond},
 	} {
 		d := newDraft(withTables().tables)
-		d.add(sql, nil)
-		if got := d.ticket(ticket{}).expires; got != instant(0).add(want) {
-			t.Errorf("%s expires after %d µs, want %s", sql, got, want)
+		d.add(c.sql, nil)
+		if got := d.ticket(ticket{}).expires; got != instant(0).add(c.want) {
+			t.Errorf("%s expires after %d µs, want %s", c.sql, got, c.want)
 		}
+	}
+}
+
+// The tables of withTables are known only by their names without a schema.
+func TestAJoinWithoutAnIndexNeedsNoDescriptionUnderTheFullName(t *testing.T) {
+	t.Parallel()
+	s := withTables()
+	s.tables.current().table(row.Name{Table: "tasks"}).Profiles[2].IsSearchable = false
+	d := newDraft(s.tables)
+	d.add("SELECT * FROM tasks JOIN comments ON comments.id = seen WHERE team_id = 1", nil)
+	if _, isWhole := d.whole[row.Name{Schema: "public", Table: "comments"}]; !isWhole {
+		t.Errorf("the whole tables are %v", d.whole)
 	}
 }
 

@@ -35,6 +35,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node/rest"
+	"github.com/tidewire/tidewire/internal/node/source"
 )
 
 // Config is what a [Service] needs. Only Backend may be nil.
@@ -59,6 +60,9 @@ type Service struct {
 	inbox  *inbox
 	notes  notes
 	counts counts
+	// doubts has the stamps of the doubtful changes that have lately signalled a connection. The
+	// matcher owns it.
+	doubts map[source.Client]instant
 
 	use  sync.Once
 	used chan struct{} // closed by the first ticket that is issued or subscribed
@@ -66,7 +70,7 @@ type Service struct {
 
 // New returns a service. It starts nothing: see [Service.Run].
 func New(c Config) *Service {
-	s := &Service{Config: c, clock: newClock(), used: make(chan struct{})}
+	s := &Service{Config: c, clock: newClock(), used: make(chan struct{}), doubts: map[source.Client]instant{}}
 	s.sealer = newSealer(c.Backend)
 	s.tables = newTables(c.Database, c.Logger, &s.notes)
 	s.inbox = newInbox(s.tables)
@@ -91,7 +95,7 @@ func (s *Service) noteUse() { s.use.Do(func() { close(s.used) }) }
 
 type counts struct {
 	tickets, signals, wideSignals, lookups, lookupFailures atomic.Int64
-	subscriptions, delayed                                 atomic.Int64
+	subscriptions, delayed, waitingBytes                   atomic.Int64
 }
 
 // Stats are the figures of a service.

@@ -59,7 +59,7 @@ func (p *posting) unlink() {
 // subscribers appends those that wait for a hash and care about one of some changes.
 func (p *path) subscribers(to []*subscription, hash uint32, changes []*change) []*subscription {
 	for at := p.waiting[hash]; at != nil; at = at.next {
-		if at.sub.minds(p.table(), changes) {
+		if at.sub.meet(p.table(), changes) {
 			to = append(to, at.sub)
 		}
 	}

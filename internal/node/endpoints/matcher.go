@@ -2,6 +2,7 @@ package endpoints
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/backoff"
@@ -9,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/node/source"
 )
 
 const (
@@ -197,6 +199,7 @@ func (m *matcher) sweep() {
 			m.move(sub, dueWide)
 		}
 	}
+	maps.DeleteFunc(m.doubts, func(_ source.Client, at instant) bool { return at.add(clockLife) <= now })
 	m.evict()
 	m.index.dropUnused(now)
 	m.old.sweep(m.index.byTable)

@@ -13,7 +13,7 @@ import (
 // ownWrite is what a request writes to a table that it also reads, such as a session's last_seen.
 type ownWrite struct {
 	inserts bool
-	columns []string // those that its updates change
+	columns []string // those that its updates set
 }
 
 // stampName matches the columns that a trigger or ON UPDATE usually sets with each update.
@@ -33,30 +33,49 @@ func ownWritesOf(writes []*analysis.Write, read map[row.Name]*row.Table) map[row
 	return all
 }
 
-// with adds the write of one statement, and what the database changes along with it.
+// with adds the write of one statement.
 func (o ownWrite) with(w *analysis.Write, table *row.Table) ownWrite {
 	o.inserts = o.inserts || w.Inserts
 	for _, c := range table.Columns {
 		isSet := slices.ContainsFunc(w.Columns, func(set string) bool { return strings.EqualFold(set, c.Name) })
-		follows := w.Columns != nil && (c.Computed || stampName.MatchString(c.Name))
-		if (isSet || follows) && !slices.Contains(o.columns, c.Name) {
+		if isSet && !slices.Contains(o.columns, c.Name) {
 			o.columns = append(o.columns, c.Name)
 		}
 	}
 	return o
 }
 
-// isOwnWrite reports whether a change does no more than a request has done itself.
-func (c *change) isOwnWrite(written ownWrite) bool {
-	if c.Op != feed.Update || c.Old == nil || written.columns == nil {
-		return c.Op == feed.Insert && written.inserts
+// origin says whether a change does more than a request has done itself.
+type origin uint8
+
+const (
+	foreign  origin = iota // It does.
+	own                    // It does not.
+	doubtful               // It may, but a refetch of this page or of another may also repeat it.
+)
+
+func (o ownWrite) originOf(c *change) origin {
+	switch {
+	case c.Op == feed.Insert && o.inserts:
+		return doubtful
+	case c.Op != feed.Update || c.Old == nil || o.columns == nil:
+		return foreign
 	}
+	var isSet, isStamped bool
 	for i, column := range c.Table.Columns {
 		// An absent new cell is unchanged. An absent old one may have had any value.
-		hasChanged := c.Old[i] != c.New[i] && c.New[i].Kind() != row.Absent
-		if hasChanged && !slices.Contains(written.columns, column.Name) {
-			return false
+		switch {
+		case c.Old[i] == c.New[i], c.New[i].Kind() == row.Absent, column.Computed:
+		case slices.Contains(o.columns, column.Name):
+			isSet = isSet || c.Old[i].Kind() != row.Absent
+		case stampName.MatchString(column.Name):
+			isStamped = true
+		default:
+			return foreign
 		}
 	}
-	return true
+	if isStamped && !isSet {
+		return doubtful
+	}
+	return own
 }

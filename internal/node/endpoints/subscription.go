@@ -3,7 +3,6 @@ package endpoints
 import (
 	"fmt"
 	"hash/crc32"
-	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/hub"
@@ -13,6 +12,9 @@ import (
 
 const (
 	maxPerConnection = 256
+	maxWaitingBytes  = 256 << 20 // for all subscriptions of a node
+	// These estimate the memory of a subscription, and of each hash in it.
+	subscriptionBytes, hashBytes = 500, 64
 	// Name stands for a ticket where subscriptions are listed by their query.
 	Name = "(ticket)"
 )
@@ -33,6 +35,7 @@ type subscription struct {
 	service *Service
 	client  source.Client
 	sid     string
+	bytes   int // its part of the service's waitingBytes; owned by its lane
 
 	// Set by Begin, and then owned by the matcher.
 	state state
@@ -71,6 +74,14 @@ func (s *Service) Do(source.Client, source.Subscription, wire.Command) error {
 func (sub *subscription) Begin(c wire.Command) error {
 	s := sub.service
 	t := s.sealer.open(c.Ticket)
+	sub.bytes = subscriptionBytes * (1 + len(t.ownWrites))
+	for _, w := range t.watches {
+		sub.bytes += hashBytes * len(w.hashes)
+	}
+	waiting := s.counts.waitingBytes.Add(int64(sub.bytes)) // End follows a refusal too.
+	if waiting > maxWaitingBytes {
+		return wire.Errorf(wire.CodeSubscriptionLimit, "the node's memory for waiting tickets is full")
+	}
 	s.clock.adopt(&t)
 	sub.since = t.began
 	// The response has all changes up to a signal that the page had before it fetched, including
@@ -91,15 +102,30 @@ func (sub *subscription) signal(now instant) {
 	sub.client.Later(sub, func() { sub.client.Finish(sub, changed) }) // A closing connection ends it.
 }
 
-// minds reports whether one of some changes of a table is more than the request writes itself.
-func (sub *subscription) minds(table row.Name, changes []*change) bool {
-	written := sub.ownWrites[table]
-	return slices.ContainsFunc(changes, func(c *change) bool { return !c.isOwnWrite(written) })
+// meet reports whether one of some changes of a table makes the subscription due. Doubtful changes
+// may form a loop, so they do that only once in [clockLife] for a connection. In between, each
+// makes the subscription expire within [timedLife].
+func (sub *subscription) meet(table row.Name, changes []*change) (isDue bool) {
+	written, doubts := sub.ownWrites[table], sub.service.doubts
+	for _, c := range changes {
+		last, hasDoubted := doubts[sub.client]
+		switch origin := written.originOf(c); {
+		case origin == foreign:
+			return true
+		case origin == doubtful && (!hasDoubted || last == c.batch.stamp):
+			doubts[sub.client] = c.batch.stamp
+			return true
+		case origin == doubtful:
+			sub.expires = min(sub.expires, c.batch.stamp.add(timedLife))
+		}
+	}
+	return false
 }
 
 // End implements [source.Subscription].
 func (sub *subscription) End(later func()) {
 	sub.service.counts.subscriptions.Add(-1)
+	sub.service.counts.waitingBytes.Add(-int64(sub.bytes))
 	sub.service.inbox.leave(sub)
 	if later != nil {
 		later()

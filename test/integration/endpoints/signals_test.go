@@ -142,9 +142,27 @@ func TestARequestIgnoresWhatItWritesItself(t *testing.T) {
 			"inserts": {session, read("INSERT INTO sessions VALUES (?, 1, 0)", 5)},
 		}
 		p.expect(requests, "UPDATE sessions SET seen = 1", "inserts reads")
-		p.expect(requests, "INSERT INTO sessions VALUES (2, 1, 0)", "reads touches")
+		p.expect(requests, "INSERT INTO sessions VALUES (3, 3, 0)", "") // Another user signs in.
+		p.expect(requests, "DELETE FROM sessions WHERE id = 3", "")
+		p.expect(requests, "INSERT INTO sessions VALUES (2, 1, 0)", "inserts reads touches")
 		p.expect(requests, "UPDATE sessions SET seen = 2, user_id = 2 WHERE id = 2", "inserts reads touches")
 		p.expect(requests, "DELETE FROM sessions WHERE id = 1", "inserts reads touches")
+	})
+}
+
+// Ann's page logs its views. Each refetch inserts again, so only the first insert may signal her at
+// once. That delays neither a delete, nor Bob.
+func TestAnInsertThatMayBeTheRequestsOwnCausesNoLoop(t *testing.T) {
+	t.Parallel()
+	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
+		ann := openTracker(db, t, app.OpenOptions{})
+		logs := []statement{commentsOf(1), read("INSERT INTO comments VALUES (3, 1, 'view')")}
+		tabs := map[string][]statement{"1": logs, "2": logs}
+		ann.expect(tabs, "INSERT INTO comments VALUES (3, 1, 'view')", "1 2")
+		ann.expect(tabs, "INSERT INTO comments VALUES (4, 1, 'view')", "")
+		ann.expect(tabs, "DELETE FROM comments WHERE id = 4", "1 2")
+		bob := ann.connect()
+		bob.expect(tabs, "INSERT INTO comments VALUES (5, 1, 'view')", "1 2")
 	})
 }
 
@@ -167,6 +185,7 @@ func TestARequestIgnoresWhatItsWriteCauses(t *testing.T) {
 		}
 		p.expect(requests, "UPDATE users SET seen = 1, updated_at = 1", "")
 		p.expect(requests, "UPDATE users SET role = 1, updated_at = 2", "touches")
+		p.expect(requests, "UPDATE users SET updated_at = 3", "touches")
 	})
 }
 
