@@ -43,8 +43,18 @@ func (en *Entry) countOwnLocked(w *entryWindow) {
 	en.e.rowBytes.Add(int64(rows) - en.rowBytes.Swap(int64(rows)))
 }
 
-// liveBytes estimates the memory of all entries, with their related rows.
-func (e *Engine) liveBytes() int64 { return e.rowBytes.Load() + e.related.Bytes() }
+// countFirstRead counts the rows of a new entry, and as much for their JSON, until it has a window.
+// Readers can be far ahead of the feed and the workers, for which such rows wait.
+func (en *Entry) countFirstRead(bytes int) {
+	en.logMu.Lock()
+	defer en.logMu.Unlock()
+	if en.win == nil && !en.dead.Load() {
+		en.e.rowBytes.Add(2*int64(bytes) - en.rowBytes.Swap(2*int64(bytes)))
+	}
+}
+
+// liveBytes estimates the memory of all entries, with their related rows and retained frames.
+func (e *Engine) liveBytes() int64 { return e.rowBytes.Load() + e.related.Bytes() + e.retained.Load() }
 
 // overBudget returns an error if a budget is used up that may refuse the entry.
 func (e *Engine) overBudget(en *Entry) error {
@@ -118,7 +128,7 @@ func (en *Entry) asksForBudget(adds func(*plan) bool) bool {
 func (en *Entry) lingerWeightLocked() int64 {
 	rows := en.rowBytes.Load()
 	if shared := en.sharedEntry(); shared != nil {
-		rows += shared.rowBytes.Load() / int64(max(1, shared.outlet.(*sharedResult).size()))
+		rows += shared.rowBytes.Load() / int64(max(1, len(shared.outlet.(*sharedResult).viewers)))
 	}
 	part := float64(rows) / float64(max(1, rows, en.e.rowBytes.Load()))
 	return min(rows+int64(part*float64(en.e.related.Bytes())), largeEntryBytes)

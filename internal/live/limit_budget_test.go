@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -43,6 +45,25 @@ func TestPlainResultsAreRefusedAtTheBudget(t *testing.T) {
 		b.e.expire(true)
 		if bytes := b.e.Stats().Bytes; bytes != 0 || b.e.pool.idleBytes != 0 {
 			t.Errorf("%d bytes are counted without a result, and %d as idle", bytes, b.e.pool.idleBytes)
+		}
+	})
+}
+
+// The calls all wait at once, as after a restart, and the only reader knows the query to be quick.
+func TestACrowdExceedsASmallBudgetByOneResult(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := withLargeRows(t, Options{LiveBytes: 500 << 10, Reads: 1})
+		b.acquire("byOrg", orgInput(0))
+		b.e.reads.hold(1)
+		var callers sync.WaitGroup
+		for org := range 10 {
+			callers.Go(func() { _, _ = b.e.Acquire(t.Context(), "byOrg", json.RawMessage(orgInput(org)), nil) })
+		}
+		synctest.Wait()
+		b.e.reads.hold(-1)
+		callers.Wait()
+		if s := b.e.Stats(); s.Entries != 3 || s.Entries+int(s.OverBudget) != 10 {
+			t.Errorf("%d results are open and %d refused, want 3 and 7", s.Entries, s.OverBudget)
 		}
 	})
 }

@@ -223,6 +223,7 @@ func (r *reads) endPage(q *question, fence feed.Fence, paged func(*reading)) {
 		rd.res.lead.snapshot = fence
 		size := &rd.en.ident.t.size
 		size.Add((int64(rd.bytes) - size.Load()) / 8)
+		rd.en.countFirstRead(rd.bytes)
 		paged(rd)
 	}
 }

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"container/heap"
 	"slices"
 	"sync"
@@ -306,8 +307,10 @@ const maxGroupBytes = 8 << 20
 
 func (r *reads) groupSizeLocked(l *line) int {
 	size := r.e.opts.ReadGroup
+	// Reads in progress may exceed the budget, so a small budget has smaller groups.
+	most := int64(min(maxGroupBytes, cmp.Or(r.e.opts.LiveBytes/64, maxGroupBytes)))
 	if bytes := l.t.size.Load(); bytes > 0 {
-		size = min(size, int((maxGroupBytes+bytes-1)/bytes))
+		size = min(size, int((most+bytes-1)/bytes))
 	}
 	if l.kind == kindEvaluation { // an evaluation reads no table, so the query's pace says nothing
 		return size

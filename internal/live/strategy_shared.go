@@ -38,7 +38,7 @@ type sharing struct {
 	nextGates int64         // when the last group of first reads is due, on the engine's clock
 }
 
-// gatherTime is the least time between two groups of first reads while viewers crowd in. A snapshot
+// gatherTime is the least time between two groups of first reads while clients crowd in. A snapshot
 // costs many times more than a gate, so reading each gate at once would take most of the CPU.
 const gatherTime = 20 * time.Millisecond
 
@@ -111,8 +111,8 @@ type sharedResult struct {
 	// latest is the entry's last version. It is nil before the first read.
 	latest atomic.Pointer[sharedVersion]
 
-	mu      sync.Mutex // guards below; taken after the engine's mu
-	viewers map[*viewer]struct{}
+	mu      sync.Mutex           // guards below; taken after the engine's mu
+	viewers map[*viewer]struct{} // changed with the engine's mu held too
 }
 
 // sharedVersion is one state of a shared entry. It is immutable.
@@ -143,12 +143,6 @@ func (s *sharedResult) list() []*viewer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.AppendSeq(make([]*viewer, 0, len(s.viewers)), maps.Keys(s.viewers))
-}
-
-func (s *sharedResult) size() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.viewers)
 }
 
 // joinShared adds a viewer to the shared result for its input, which it makes if there is none. The
