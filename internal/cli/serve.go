@@ -43,6 +43,7 @@ func (c *serveCmd) Run(ctx context.Context, p *program) error {
 	loaded, level := cfg, &slog.LevelVar{}
 	logger := server.NewLogger(cfg.Log, level, p.stderr)
 	cfg.ShareFiles(resources.RaiseFileLimit(logger, cfg.Limits.Connections+cfg.HTTPConnections))
+	logger.Info("connection limits", "limits.connections", cfg.Limits.Connections, "http_connections", cfg.HTTPConnections)
 	memory := resources.Memory{Container: p.containerMemory, Setting: p.getenv("GOMEMLIMIT")}
 	if err := memory.Fit(source, &cfg, logger); err != nil {
 		return err

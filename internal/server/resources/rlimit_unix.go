@@ -32,7 +32,7 @@ func RaiseFileLimit(log *slog.Logger, connections int) int {
 	log.Info("open file limit", "limit", uint64(limit.Cur))
 	if most := max(int64(limit.Cur)-sparedFiles, 16); limit.Cur < 1<<31 && most < int64(connections) {
 		log.Warn("limits.connections and http_connections are lowered to fit the open file limit; raise the hard limit (ulimit -Hn, LimitNOFILE)",
-			"limit", uint64(limit.Cur), "configured", connections, "connections", most)
+			"limit", uint64(limit.Cur), "configured", connections)
 		return int(most)
 	}
 	return connections
