@@ -25,6 +25,7 @@
 //	totals   a count and a sum over 1,000,000 rows
 //	search   500 full-text searches under the mix, with both replica identities
 //	filters  2,000 different filters under the mix, and the cost of a new form of filter
+//	reads    GET /v1/queries with 1, 2, 8 and 64 callers
 //	storm    2,000 first reads of 100 ms each
 //	imports  one large INSERT beside the clients of another table
 //	tables   starting with 1,000 tables
@@ -91,7 +92,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,storm,imports,tables,start,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,wikirestart,backfill,datatable,policy,endpoints", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,reads,storm,imports,tables,start,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,wikirestart,backfill,datatable,policy,endpoints", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -157,6 +158,7 @@ func run(ctx context.Context) error {
 		{"totals", totals},
 		{"search", search},
 		{"filters", filters},
+		{"reads", concurrentReads},
 		{"storm", readStorm},
 		{"imports", imports},
 		{"tables", tables},
