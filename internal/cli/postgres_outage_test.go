@@ -129,6 +129,12 @@ func TestNodeStartsWhileAnOpenTransactionBlocksItsSlot(t *testing.T) {
 	ann.await(3, false)
 	db.sql("UPDATE docs SET private = true WHERE id = 1; DELETE FROM readers WHERE doc = 1")
 	ann.await(2, false)
+	db.sql("UPDATE docs SET private = true WHERE id = 2; DELETE FROM readers WHERE doc = 2")
+	for _, name := range []string{"docs", "shared"} {
+		if status, body := readQuery(t, s, name, "{}", `{"id":"ann"}`); status != http.StatusOK || !strings.Contains(body, `"rows":[{"id":3}]`) {
+			t.Errorf("reading %s without a feed: %d %s, want only row 3", name, status, body)
+		}
+	}
 	release()
-	ann.await(2, true)
+	ann.await(1, true)
 }

@@ -252,7 +252,9 @@ func (e *Engine) reserve(id ident, client string, p *plan, bound *query.Bound, a
 		evicted.bury(nil)
 	}
 	var due int64
-	if p.sharing != nil {
+	// A backend often sends its next request only after this one, so a wait would gather nothing.
+	// Its gates come together while the readers are busy, like any other entries.
+	if p.sharing != nil && (client != "" || id.t.verdictOnly) {
 		due = p.sharing.firstReadAt(e.now(), ready)
 	}
 	e.file(en, due, func(t *table) bool { return t.plans[id.t] == p })

@@ -82,10 +82,10 @@
 // 10 s. If the read may change what the actor is allowed to see, or a [Mark] waits for it, the
 // entry rests as long as the read takes, at most 1 s.
 //
-// Apart from gates that crowd in, a read never waits for others to join it; entries come together
-// while the readers are busy. An entry whose policy hides so many rows that it needs more pages
-// reads them alone. When a statement fails, it is tried again with half of its entries, until the
-// entry that makes it fail stands alone and the others are served.
+// Apart from the gates of clients that crowd in, a read never waits for others to join it; entries
+// come together while the readers are busy. An entry whose policy hides so many rows that it needs
+// more pages reads them alone. When a statement fails, it is tried again with half of its entries,
+// until the entry that makes it fail stands alone and the others are served.
 //
 // An entry over one table refills its spare rows by reading the whole window, which costs at most
 // four rows for each row that left. One with subqueries or includes reads only the next few rows.

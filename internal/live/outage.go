@@ -246,5 +246,7 @@ func (e *Engine) catchUpOrOutage(ctx context.Context) error {
 		return next.err
 	case <-ctx.Done():
 		return ctx.Err()
+	case <-e.stopped:
+		return ErrStopped
 	}
 }

@@ -107,6 +107,23 @@ func TestResultsAreStaleAndRereadWithoutAFeed(t *testing.T) {
 	})
 }
 
+// The feed fails just before the call, so the outage begins while Sync waits for it.
+func TestSyncReadsInPlaceOfAFeedThatIsDown(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newSeverable(t)
+		c := s.subscribe(s.acquire("org", `{"org":1}`))
+		s.severed.Store(true)
+		for i, want := range []string{"2 3", "3"} {
+			s.db.Commit(del(int64(i + 1)))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			if err := c.en.Sync(ctx); err != nil || c.ids() != want {
+				t.Errorf("Sync: %v with the rows %q, want %q", err, c.ids(), want)
+			}
+			cancel()
+		}
+	})
+}
+
 func TestStaleResultIsNotServedWithoutARead(t *testing.T) {
 	for name, fault := range map[string]func(*severable){
 		"no feed": func(s *severable) { s.severed.Store(true) },

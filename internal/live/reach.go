@@ -43,6 +43,19 @@ func (e *Engine) CatchUp(ctx context.Context) error {
 	}
 }
 
+// Sync returns when the entry shows everything that was committed before the call. During an
+// outage, a read takes the place of the feed.
+func (en *Entry) Sync(ctx context.Context) error {
+	err := en.e.catchUpOrOutage(ctx)
+	if errors.Is(err, errUnconfirmed) {
+		return en.awaitRead(ctx)
+	}
+	if err == nil {
+		_, _, err = en.Mark().Wait(ctx)
+	}
+	return err
+}
+
 // Lag returns how long the last probe of the feed took, or for how long none has come back. It
 // starts the next probe, and does not wait.
 func (e *Engine) Lag() time.Duration {

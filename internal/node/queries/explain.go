@@ -25,10 +25,7 @@ func (qs *Queries) Explain(ctx context.Context, name string, input, actor, key j
 		return x, qs.explain(name, err)
 	}
 	defer e.Release()
-	if err = qs.engine.CatchUp(ctx); err == nil {
-		_, _, err = e.Mark().Wait(ctx)
-	}
-	if err == nil {
+	if err = e.Sync(ctx); err == nil {
 		x, err = qs.engine.Explain(ctx, e, key)
 	}
 	if err != nil {

@@ -276,10 +276,7 @@ func (qs *Queries) resultOnce(ctx context.Context, name string, input, actor jso
 		return nil, err
 	}
 	defer e.Release()
-	if err = qs.engine.CatchUp(ctx); err == nil {
-		_, _, err = e.Mark().Wait(ctx)
-	}
-	if err != nil {
+	if err := e.Sync(ctx); err != nil {
 		return nil, err
 	}
 	snapshot := e.Snapshot()
