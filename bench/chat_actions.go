@@ -154,18 +154,30 @@ func (d *chatDriver) act(ctx context.Context, name string) error {
 
 func (d *chatDriver) pick(ids []int) int { return ids[d.random.IntN(len(ids))] }
 
-// newMessage returns a message to the user's open channel, and tells the screens to expect it.
-func (d *chatDriver) newMessage(user int) (id int, insert statement) {
-	p := post{channel: d.users[user].open, id: d.nextMessage}
+// nextPost returns a message to the user's open channel.
+func (d *chatDriver) nextPost(user int) (p post, insert statement) {
+	p = post{channel: d.users[user].open, id: d.nextMessage}
 	d.nextMessage++
 	c := &d.channels[p.channel]
 	c.recent = append(c.recent[1:], p.id)
+	body := (p.mark() + strings.Repeat(" and so on", messageBytes/10))[:messageBytes]
+	return p, sqlOf(`INSERT INTO message VALUES ($1, $2, $3, $4)`, p.id, p.channel, user, body)
+}
+
+// newMessage returns the user's next post, and tells the screens to expect it.
+func (d *chatDriver) newMessage(user int) (id int, insert statement) {
+	p, insert := d.nextPost(user)
 	// Those who have joined the channel get it in their sidebar, and among their messages.
-	d.screens.expect(p, c.people, func(_ int, v view) bool {
+	d.screens.expect(p, d.channels[p.channel].people, func(_ int, v view) bool {
 		return v.query == "sidebar" || v.query == "messages" && v.input == p.channel
 	})
-	body := (p.mark() + strings.Repeat(" and so on", messageBytes/10))[:messageBytes]
-	return p.id, sqlOf(`INSERT INTO message VALUES ($1, $2, $3, $4)`, p.id, p.channel, user, body)
+	return p.id, insert
+}
+
+// postUnawaited posts a message that no screen expects, because some are not connected.
+func (d *chatDriver) postUnawaited(ctx context.Context, user int) error {
+	_, insert := d.nextPost(user)
+	return d.db.commit(ctx, insert)
 }
 
 func (d *chatDriver) post(ctx context.Context, user int) error {

@@ -50,6 +50,7 @@
 //	companyzero  those changes beside Zero
 //	overload     a minute of the chat at twice the rate that the server sustains
 //	kept         the chat with the closed channels that the option instant keeps
+//	crowd        10,000 users of the chat and of the tracker under default limits, with a restart
 //
 // A wiki has nine queries and a document on each client, and a tree of -pages that inherit their
 // shares. Its scenarios check the clients' rows too.
@@ -92,7 +93,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,reads,storm,imports,tables,start,pgbench,chat,chatzero,company,companyzero,overload,kept,wiki,wikizero,wikirestart,backfill,datatable,policy,endpoints", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,reads,storm,imports,tables,start,pgbench,chat,chatzero,company,companyzero,overload,kept,crowd,wiki,wikizero,wikirestart,backfill,datatable,policy,endpoints", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -171,6 +172,7 @@ func run(ctx context.Context) error {
 		{"companyzero", companyBesideZero},
 		{"overload", chatOverload},
 		{"kept", chatWithKeptResults},
+		{"crowd", crowd},
 		{"wiki", wiki},
 		{"wikizero", wikiBesideZero},
 		{"wikirestart", wikiRestart},

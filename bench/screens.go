@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -101,6 +102,7 @@ type screens struct {
 	awaited   atomic.Int64 // deliveries that have not arrived
 	lastFrame atomic.Int64 // when any screen last received one, in Unix microseconds
 	reopened  atomic.Int64 // documents that the server asked to open again
+	retries   atomic.Int64 // requests that a client had to send again
 	closing   atomic.Bool
 	firstErr  atomic.Pointer[error]
 }
@@ -149,11 +151,46 @@ func (s *screens) open(ctx context.Context, clients int, queries []string, input
 	return s.awaitAll(ctx)
 }
 
+// reconnect brings the users back evenly over [reconnectWindow], however slow the server is. Each
+// asks to continue its results. returning, if not nil, is called for each user first.
+func (s *screens) reconnect(ctx context.Context, returning func(user int)) error {
+	var all sync.WaitGroup
+	errs := make([]error, len(s.all))
+	start := time.Now()
+	for user, c := range s.all {
+		time.Sleep(time.Until(start.Add(reconnectWindow * time.Duration(user) / time.Duration(len(s.all)))))
+		c.mu.Lock()
+		for _, v := range c.views {
+			c.markAskedLocked(v.id)
+		}
+		c.mu.Unlock()
+		if returning != nil {
+			returning(user)
+		}
+		all.Go(func() { errs[user] = c.connect(ctx, user) })
+	}
+	all.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return s.awaitAll(ctx)
+}
+
+// dial connects to a server. It tries again each second while the server limits new connections.
+func dial(ctx context.Context, url string, subprotocols []string) (*websocket.Conn, error) {
+	for deadline := time.Now().Add(patience); ; time.Sleep(time.Second) {
+		conn, response, err := (&websocket.Dialer{Subprotocols: subprotocols}).DialContext(ctx, url, nil)
+		if response == nil || response.Header.Get("Retry-After") == "" || time.Now().After(deadline) {
+			return conn, err
+		}
+	}
+}
+
 // connect dials the server, and subscribes to the screen's views.
 func (c *screen) connect(ctx context.Context, user int) error {
 	s := c.set
 	url, subprotocols, say := c.protocol.connect(s.server.addr, c.views)
-	conn, _, err := (&websocket.Dialer{Subprotocols: subprotocols}).DialContext(ctx, url, nil)
+	conn, err := dial(ctx, url, subprotocols)
 	if err != nil {
 		return err
 	}
@@ -362,6 +399,9 @@ func (c *screen) read() error {
 		u, err := c.receive(frame, time.Now())
 		if err != nil {
 			return err
+		}
+		if u.replyAfter > 0 {
+			c.set.retries.Add(1)
 		}
 		if u.reply != "" {
 			time.AfterFunc(u.replyAfter, func() { _ = c.send(u.reply) }) // this loop reports a broken connection

@@ -37,6 +37,9 @@ func configOf(names ...string) string {
 	return string(config)
 }
 
+// raisedLimits matches the limits of config/common.yaml.
+var raisedLimits = regexp.MustCompile(`(?m)^limits:\n( .*\n)+`)
+
 type namedConfig struct{ name, config string }
 
 var visibleLine = regexp.MustCompile(`(?m)^( +)visible:.*$`)

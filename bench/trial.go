@@ -26,12 +26,13 @@ const distance = time.Millisecond
 
 // setup says what a scenario needs of each trial.
 type setup struct {
-	config       string      // for Tidewire
-	prepare      []statement // run before the server starts
-	zeroQuery    zeroQuery   // if not nil, Zero takes part when -zero is given
-	zeroSettings []string    // environment variables, for a scenario that Zero's defaults do not suit
-	distant      bool        // whether the server reaches the database through a proxy that delays
-	advised      bool        // whether the statements that the binary's doctor advises run first
+	config         string      // for Tidewire
+	baselineConfig string      // for the binary of -baseline; empty means config
+	prepare        []statement // run before the server starts
+	zeroQuery      zeroQuery   // if not nil, Zero takes part when -zero is given
+	zeroSettings   []string    // environment variables, for a scenario that Zero's defaults do not suit
+	distant        bool        // whether the server reaches the database through a proxy that delays
+	advised        bool        // whether the statements that the binary's doctor advises run first
 }
 
 // eachTrial calls run with each server in turn.
@@ -63,13 +64,17 @@ func eachTrial(ctx context.Context, db store, s setup, run func(*trial) error) e
 		return nil
 	}
 	for _, b := range binaries() {
+		config := s.config
+		if b.path == *baseline {
+			config = cmp.Or(s.baselineConfig, config)
+		}
 		err := try(b.name, func(url string) (*syncServer, error) {
 			if s.advised {
-				if err := followDoctor(ctx, b, db, url, s.config); err != nil {
+				if err := followDoctor(ctx, b, db, url, config); err != nil {
 					return nil, err
 				}
 			}
-			return startTidewire(ctx, b, url, s.config)
+			return startTidewire(ctx, b, url, config)
 		})
 		if err != nil {
 			return err

@@ -82,7 +82,8 @@ func (t *trial) restartWiki(ctx context.Context, clients int) error {
 	}
 	s.server = t.server
 	s.closing.Store(false)
-	if err := w.measureWaits(ctx, "restart", func() error { return d.reconnect(ctx) }); err != nil {
+	reopenDocument := func(user int) { d.documents[user] = s.openDocument(ctx, user, d.open[user]) }
+	if err := w.measureWaits(ctx, "restart", func() error { return s.reconnect(ctx, reopenDocument) }); err != nil {
 		return err
 	}
 	return w.verify(ctx)
@@ -125,28 +126,4 @@ func timed(times *load.Histogram, call func() error) error {
 	err := call()
 	times.Add(time.Since(start))
 	return err
-}
-
-// reconnect brings the users back evenly over [reconnectWindow], however slow the server is. Each
-// asks to continue its results, and opens its document again.
-func (d *wikiDriver) reconnect(ctx context.Context) error {
-	s := d.screens
-	var all sync.WaitGroup
-	errs := make([]error, len(s.all))
-	start := time.Now()
-	for user, c := range s.all {
-		time.Sleep(time.Until(start.Add(reconnectWindow * time.Duration(user) / time.Duration(len(s.all)))))
-		c.mu.Lock()
-		for _, v := range c.views {
-			c.markAskedLocked(v.id)
-		}
-		c.mu.Unlock()
-		d.documents[user] = s.openDocument(ctx, user, d.open[user])
-		all.Go(func() { errs[user] = c.connect(ctx, user) })
-	}
-	all.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	return s.awaitAll(ctx)
 }
