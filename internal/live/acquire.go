@@ -27,7 +27,8 @@ import (
 // before the call or during its first read. If that takes another read, Acquire waits for it, up to
 // a tenth of [Options.ReadTimeout].
 //
-// If the call times out, the entry keeps its place among the reads for [Options.Linger], so that
+// The call times out once a whole [Options.ReadTimeout] has passed in which no entry of the query
+// got its first rows. The entry then keeps its place among the reads for [Options.Linger], so that
 // the next call continues to wait where this one stopped.
 func (e *Engine) Acquire(ctx context.Context, name string, input, actor json.RawMessage) (*Entry, error) {
 	return e.AcquireFor(ctx, "", name, input, actor)
@@ -36,18 +37,22 @@ func (e *Engine) Acquire(ctx context.Context, name string, input, actor json.Raw
 // AcquireFor is [Engine.Acquire] for a client, which may hold as many entries as it leaves free.
 // Those that others hold already cost it nothing.
 func (e *Engine) AcquireFor(ctx context.Context, client, name string, input, actor json.RawMessage) (*Entry, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, e.opts.ReadTimeout, ErrTimeout)
-	defer cancel()
 	for {
 		tp := e.declared.query(name)
 		if tp == nil {
 			return nil, ErrUnknown
 		}
-		en, err := e.acquireOnce(ctx, client, tp, input, actor)
+		opened := tp.cost.opened.Load()
+		attempt, cancel := context.WithTimeoutCause(ctx, e.opts.ReadTimeout, ErrTimeout)
+		en, err := e.acquireOnce(attempt, client, tp, input, actor)
+		cancel()
+		timedOut := errors.Is(err, context.DeadlineExceeded) && errors.Is(context.Cause(attempt), ErrTimeout)
 		switch {
 		case errors.Is(err, errReplanned), errors.Is(err, ErrRedeclared):
 			continue
-		case err != nil && errors.Is(err, context.DeadlineExceeded) && errors.Is(context.Cause(ctx), ErrTimeout):
+		case timedOut && tp.cost.opened.Load() > opened: // The database answers, and others came first.
+			continue
+		case timedOut:
 			err = fmt.Errorf("%w: %s", ErrTimeout, name)
 		}
 		return en, err
@@ -162,6 +167,9 @@ func (o opening) open(ctx context.Context, e *Engine) (*Entry, error) {
 	if err != nil {
 		en.release(errors.Is(err, context.DeadlineExceeded))
 		return nil, err
+	}
+	if ready != nil {
+		id.t.cost.opened.Add(1)
 	}
 	return en, nil
 }

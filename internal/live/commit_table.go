@@ -56,7 +56,8 @@ type plan struct {
 	rules      *ruleInputs // for a shared entry, those of its viewers
 	// evaluateAt is when evaluations may be tried again after a failure, on the engine's clock.
 	evaluateAt atomic.Int64
-	reads      row.Mask // see [template.reads]
+	reads      row.Mask                    // see [template.reads]
+	served     atomic.Pointer[servedShape] // nil until a client asks for it
 
 	seq         uint64
 	skip        bool // the change changes nothing that the query reads

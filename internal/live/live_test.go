@@ -644,6 +644,31 @@ func TestAClientHoldsItsShareOfEntries(t *testing.T) {
 }
 
 // Shows S06.
+func TestNoReadTimesOutWhileTheDatabaseAnswers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := newBed(t, Options{ReadGroup: 1}, all, byOrg)
+		b.fill(1)
+		b.start()
+		b.db.before = func(context.Context) error { time.Sleep(5 * time.Second); return nil }
+		var wg sync.WaitGroup
+		for org := range 60 { // Three readers need 100 s for them.
+			wg.Go(func() {
+				en, err := b.e.Acquire(t.Context(), byOrg.Name, fmt.Appendf(nil, `{"org":%d}`, org), nil)
+				if err != nil {
+					t.Errorf("organization %d: %v", org, err)
+					return
+				}
+				en.Release()
+			})
+		}
+		wg.Wait()
+		if n := b.e.Stats().Selects; n != 60 {
+			t.Errorf("%d statements, want one for each result", n)
+		}
+	})
+}
+
+// Shows S06.
 func TestAReadWithoutAnAnswerTimesOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := newBed(t, Options{}, all, byOrg)

@@ -2,8 +2,12 @@ package live
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // Shape is what a client must know of an entry to predict which rows it shows, and where. The rows
@@ -59,25 +63,66 @@ type CountedRows struct {
 	Where *query.Predicate  `json:"where,omitempty"`
 }
 
-// Shape returns the shape of the entry. ok is false if its query is not over an entity.
+// Shape returns the shape of the entry. ok is false if its query is not over an entity. The caller
+// must not change what the shape refers to.
 func (en *Entry) Shape() (s Shape, ok bool) {
-	tp := en.ident.t
-	if tp.entity == "" {
+	served := en.servedShape()
+	if served == nil {
 		return Shape{}, false
 	}
-	q := en.Query()
-	s = ShapeOf(q)
-	declared := q
+	s = served.Shape
+	s.Params = json.RawMessage(en.ident.text)
+	return s, true
+}
+
+// EncodedShape returns [Entry.Shape] as JSON, or nil if there is none.
+func (en *Entry) EncodedShape() (_ json.RawMessage, fingerprint string, err error) {
+	served := en.servedShape()
+	if served == nil {
+		return nil, "", nil
+	}
+	text, err := served.encode()
+	if err != nil {
+		return nil, "", err
+	}
+	return fmt.Appendf(slices.Clip(text[:len(text)-1]), `,"params":%s}`, en.ident.text), served.Fingerprint, nil
+}
+
+// servedShape is the shape of all entries of a plan, without their parameters.
+type servedShape struct {
+	Shape
+	declared *query.Query // that its marks refer to
+	encode   func() ([]byte, error)
+}
+
+// servedShape returns nil if the entry's query is not over an entity.
+func (en *Entry) servedShape() *servedShape {
+	tp := en.ident.t
+	if tp.entity == "" {
+		return nil
+	}
+	en.mu.Lock()
+	p := en.plan
+	en.mu.Unlock()
+	declared := p.q
+	if tp.form != nil {
+		declared = tp.form.declaredQuery()
+	}
+	if known := p.served.Load(); known != nil && known.declared == declared {
+		return known
+	}
+	s := ShapeOf(p.q)
 	if tp.form != nil { // Its own where and order have the client's choices.
 		s.Fingerprint = fingerprintOf(&tp.form.of.def, &s)
-		declared = tp.form.declaredQuery()
 	}
 	// Only a served shape has marks, so that generated files do not depend on them.
 	if s.Where != nil {
-		s.Where = q.MarkedPredicate(declared, q.Definition.Name+" "+s.Fingerprint+" ")
+		s.Where = p.q.MarkedPredicate(declared, p.q.Definition.Name+" "+s.Fingerprint+" ")
 	}
-	s.Params, s.Policy = json.RawMessage(en.ident.text), tp.policy != nil
-	return s, true
+	s.Policy = tp.policy != nil
+	served := &servedShape{s, declared, sync.OnceValues(func() ([]byte, error) { return wire.Marshal(s) })}
+	p.served.Store(served)
+	return served
 }
 
 // declaredQuery returns the query that a form narrows. It is nil while that is planned again.

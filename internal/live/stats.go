@@ -86,7 +86,10 @@ func (e *Engine) Stats() Stats {
 }
 
 // readCost is what the reads of one query have taken.
-type readCost struct{ reads, time atomic.Uint64 }
+type readCost struct {
+	reads, time atomic.Uint64
+	opened      atomic.Uint64 // the callers of Acquire who have waited for first rows, and got them
+}
 
 // timed accounts for a batch whose read began at a time.
 func (e *Engine) timed(b *readBatch, began time.Time) {

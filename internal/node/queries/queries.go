@@ -104,9 +104,10 @@ type Queries struct {
 	Latency *latency.Histogram
 	engine  *live.Engine
 
-	ctx  context.Context // ends with Run
-	stop context.CancelFunc
-	work sync.WaitGroup // reads for subscriptions
+	ctx      context.Context // ends with Run
+	stop     context.CancelFunc
+	work     sync.WaitGroup // reads for subscriptions
+	openings openings
 
 	transfers    transferBudget
 	plainReaders plainReaders

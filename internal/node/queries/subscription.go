@@ -33,6 +33,7 @@ type subscription struct {
 	edits    bool // likewise
 	orderSum bool // likewise
 	together bool // likewise
+	ended    atomic.Bool
 	spare    atomic.Bool
 	giveWay  atomic.Pointer[spare.End] // ends it, if it is still spare
 
@@ -42,9 +43,8 @@ type subscription struct {
 	shape bool            // the client wants to know the shape
 	rules *rules          // whose guard has allowed it
 	copy  int             // of the result that it reads: see [subscription.claim]
-	ended bool
-	stale bool // the client was last told that the entry is stale
-	said  bool // the client was told that it has subscribed
+	stale bool            // the client was last told that the entry is stale
+	said  bool            // the client was told that it has subscribed
 	// readAsSpare means that it was spare when its entry was asked for.
 	readAsSpare bool
 
@@ -202,8 +202,8 @@ func (s *subscription) Begin(wire.Command) error {
 	return nil
 }
 
-// read gets the entry on a goroutine of its own, so that it holds up nothing else, and goes on in
-// the lane.
+// read gets the entry in its turn and on a goroutine of its own, so that it holds up nothing else,
+// and goes on in the lane.
 func (s *subscription) read() {
 	actor := attributes(s.client.Actor())
 	s.actor = actor
@@ -214,14 +214,24 @@ func (s *subscription) read() {
 	} else if s.said || s.queries.RelatedBytes > 0 && s.queries.returning.has(s.returnKey()) {
 		ctx = budget.WithAdmission(ctx)
 	}
-	s.queries.work.Go(func() {
-		e, err := s.queries.engine.AcquireFor(ctx, s.client.Share(), s.name, s.input, actor)
-		if err == nil && len(e.Query().InnerTables()) > 0 {
-			s.enterAligned(e)
-		} else if !s.client.Later(s, func() { s.enter(e, err) }) && err == nil { // the connection is closing
-			e.Release()
-		}
+	s.queries.openings.add(s.name, func(done func()) {
+		s.queries.work.Go(func() { s.acquire(ctx, actor, done) })
 	})
+}
+
+// acquire waits for the entry, calls done, and then has the lane enter it.
+func (s *subscription) acquire(ctx context.Context, actor json.RawMessage, done func()) {
+	if s.ended.Load() { // The client has left before its turn.
+		done()
+		return
+	}
+	e, err := s.queries.engine.AcquireFor(ctx, s.client.Share(), s.name, s.input, actor)
+	done()
+	if err == nil && len(e.Query().InnerTables()) > 0 {
+		s.enterAligned(e)
+	} else if !s.client.Later(s, func() { s.enter(e, err) }) && err == nil { // the connection is closing
+		e.Release()
+	}
 }
 
 // enter makes the subscription live with an entry that was read.
@@ -230,7 +240,7 @@ func (s *subscription) enter(e *live.Entry, err error) {
 		s.displaceSpareOf(e)
 	}
 	switch {
-	case err != nil && s.readAsSpare && !s.spare.Load() && !s.ended: // It may displace others now.
+	case err != nil && s.readAsSpare && !s.spare.Load() && !s.ended.Load(): // It may displace others now.
 		s.read()
 		return
 	case (errors.Is(err, live.ErrBudget) || errors.Is(err, live.ErrEntries)) && s.readAsSpare: // That is no reason to warn the operator.
@@ -239,7 +249,7 @@ func (s *subscription) enter(e *live.Entry, err error) {
 	case err != nil:
 		s.fail(s.queries.explain(s.name, err))
 		return
-	case s.ended:
+	case s.ended.Load():
 		e.Release()
 		return
 	case s.rules == nil, s.redeclared():
@@ -393,15 +403,11 @@ func (s *subscription) shapeOf(e *live.Entry) (_ json.RawMessage, fingerprint st
 	if !s.shape {
 		return nil, ""
 	}
-	shape, ok := e.Shape()
-	if !ok {
-		return nil, ""
-	}
-	raw, err := wire.Marshal(shape)
+	raw, fingerprint, err := e.EncodedShape()
 	if err != nil {
 		s.queries.Logger.Error("the shape of a live query cannot be encoded", "query", s.name, "error", err)
 	}
-	return raw, shape.Fingerprint
+	return raw, fingerprint
 }
 
 // Repeat implements [source.Subscription].
@@ -479,7 +485,7 @@ func (s *subscription) over(e *live.Entry, why error) {
 
 // End implements [source.Subscription].
 func (s *subscription) End(later func()) {
-	s.ended = true
+	s.ended.Store(true)
 	if s.queries.RelatedBytes > 0 && s.said && !s.client.Conn().Open() {
 		s.queries.returning.add(s.returnKey())
 	}

@@ -1,0 +1,87 @@
+package queries
+
+import (
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tidewire/tidewire/internal/base/timing"
+)
+
+// openingLog adds numbered openings, and notes those that have begun.
+type openingLog struct {
+	openings openings
+	added    int
+
+	mu    sync.Mutex // guards below
+	begun []int
+	done  []func() // of begun
+}
+
+func (l *openingLog) add(query string, count int) {
+	for range count {
+		number := l.added
+		l.added++
+		l.openings.add(query, func(done func()) {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.begun = append(l.begun, number)
+			l.done = append(l.done, done)
+		})
+	}
+}
+
+// end ends the openings with the numbers from first up to, but not including, last.
+func (l *openingLog) end(first, last int) {
+	for number := first; number < last; number++ {
+		l.mu.Lock()
+		done := l.done[number]
+		l.mu.Unlock()
+		done()
+	}
+}
+
+func (l *openingLog) expectBegun(t *testing.T, want int) {
+	t.Helper()
+	synctest.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.begun) != want || !slices.IsSorted(l.begun) {
+		t.Fatalf("%d have begun (in order: %t), want %d", len(l.begun), slices.IsSorted(l.begun), want)
+	}
+}
+
+func TestScreensOpenInTheOrderOfTheirArrival(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l openingLog
+		for range openingPlaces {
+			l.add("inbox", 1)
+			l.add("people", 1)
+		}
+		l.expectBegun(t, openingPlaces)
+		l.end(0, 3)
+		l.expectBegun(t, openingPlaces+3)
+		l.end(3, l.added)
+		l.expectBegun(t, l.added)
+	})
+}
+
+func TestSlowQueriesLeaveThePlacesToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l openingLog
+		for range 3 * openingPlaces {
+			l.add("report", 1)
+			l.add("search", 1)
+		}
+		l.add("people", 1)
+		l.expectBegun(t, openingPlaces)
+		time.Sleep(timing.OpeningPlace.Duration())
+		l.expectBegun(t, l.added)
+
+		l.end(0, l.added)
+		l.add("report", 2*openingPlaces) // It is not slow any more, and takes places again.
+		l.expectBegun(t, l.added-openingPlaces)
+	})
+}
