@@ -36,7 +36,7 @@ func (w *writer) listedKeys() *node {
 	hasSeveral := false
 	for _, n := range conjuncts(w.q.where) {
 		if strings.HasPrefix(n.arg.param, KeysParam) && !w.q.dialect().ArrayParams {
-			values, _, _ := w.in.list(n.arg) // Bind has checked it.
+			values, _, _ := w.inputOf(n.arg).list(n.arg) // Bind has checked it.
 			hasSeveral = hasSeveral || len(values) > 1
 			tests = append(tests, n)
 		}

@@ -105,14 +105,14 @@ func (w *writer) exactList(n *node) {
 	if n.optional {
 		values = w.watched(n).list
 	} else if n.byList {
-		values, given, _ = w.in.list(n.arg) // Bind has checked it.
+		values, given, _ = w.inputOf(n.arg).list(n.arg) // Bind has checked it.
 	}
 	if !given {
 		values = []row.Value{{}}
 	}
 	values = padded(values)
 	for _, a := range n.list {
-		v, _ := w.in.resolve(a)
+		v, _ := w.inputOf(a).resolve(a)
 		values = append(values, v)
 	}
 	rows := make([]row.Row, len(values))

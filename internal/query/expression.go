@@ -368,10 +368,10 @@ func (w *writer) fragments(sql []any) {
 }
 
 func (w *writer) array(a arg) {
-	values, given, _ := w.in.list(a) // Bind has checked it
+	values, given, _ := w.inputOf(a).list(a) // Bind has checked it
 	switch asJSON := !w.q.dialect().ArrayParams; {
 	case asJSON && given:
-		w.value(row.TextValue(string(w.in[a.param])), a.typ, true)
+		w.value(row.TextValue(string(w.inputOf(a)[a.param])), a.typ, true)
 	case asJSON:
 		w.text("NULL")
 	case given:

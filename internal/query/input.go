@@ -45,11 +45,7 @@ type Input struct {
 type values map[string]json.RawMessage
 
 func (in Input) values() (values, error) {
-	text := []byte(in.Text)
-	if members, ok := plainMembers(text); ok {
-		return members, nil
-	}
-	v, err := object(text, math.MaxInt)
+	v, err := object([]byte(in.Text), math.MaxInt)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInput, err)
 	}
@@ -184,8 +180,12 @@ func (q *Query) canonical(input, actor json.RawMessage) (Input, error) {
 // Object reads the members of an input, which is a JSON object or empty.
 func Object(raw json.RawMessage) (map[string]json.RawMessage, error) { return object(raw, MaxParams) }
 
-// object reads the members of a JSON object. It refuses more than most of them, and repeated names.
+// object reads the members of a JSON object, which may share the memory of raw. It refuses more
+// than most of them, and repeated names.
 func object(raw json.RawMessage, most int) (map[string]json.RawMessage, error) {
+	if members, ok := plainMembers(raw); ok && len(members) <= most {
+		return members, nil
+	}
 	out := map[string]json.RawMessage{}
 	if raw = bytes.TrimSpace(raw); len(raw) == 0 || string(raw) == "null" {
 		return out, nil
@@ -486,10 +486,11 @@ func (in values) resolve(a arg) (row.Value, error) {
 	if a.param == "" {
 		return a.value, nil
 	}
-	return in.value(a, in[a.param])
+	return a.parse(in[a.param])
 }
 
-func (in values) value(a arg, raw json.RawMessage) (row.Value, error) {
+// parse returns the value that a parameter's JSON has as this argument.
+func (a arg) parse(raw json.RawMessage) (row.Value, error) {
 	v, err := row.ParseJSON(a.typ, raw)
 	if err == nil && isDynamic(a.typ) {
 		v, err = applyAffinity(v, a.typ)
@@ -520,7 +521,7 @@ func (in values) list(a arg) ([]row.Value, bool, error) {
 	}
 	var out []row.Value
 	for _, item := range items {
-		v, err := in.value(a, item)
+		v, err := a.parse(item)
 		if err != nil {
 			return nil, false, err
 		}
@@ -534,8 +535,8 @@ func OnlyParams(input string, names []string) (string, error) {
 	if len(names) == 0 {
 		return "{}", nil
 	}
-	var all map[string]json.RawMessage
-	if err := json.Unmarshal([]byte(input), &all); err != nil {
+	all, err := Input{Text: input}.values()
+	if err != nil {
 		return "", fmt.Errorf("query: reading an input: %w", err)
 	}
 	text := []byte{'{'}

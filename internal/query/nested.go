@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
@@ -83,6 +84,39 @@ func (n *Nested) Bind(root *Bound, parent row.Row) (*Bound, error) {
 	return b.guardedIf(root.guarded), err
 }
 
+// parentArg is an element of [Many.Args] that is a value of the parent.
+type parentArg struct {
+	arg
+	at   int
+	cast string
+}
+
+// ArgsFor returns the arguments of a statement for another parent of the same root, without binding
+// the include or writing the statement again. m is that of a result of [Nested.Bind] or
+// [Nested.BindTotal]. ok is false if this parent may need another statement.
+func (n *Nested) ArgsFor(m Many, parent row.Row) (args []any, ok bool) {
+	if m.ofParent == nil {
+		return nil, false
+	}
+	args = slices.Clone(m.Args)
+	columns := n.parent.Table.Columns
+	for _, a := range m.ofParent {
+		isRead := func(col int) bool { return columns[col].Name == a.param[len(parentPrefix):] }
+		at := slices.IndexFunc(n.Parent, isRead)
+		if at < 0 {
+			return nil, false
+		}
+		col := n.Parent[at]
+		// The value becomes one of the related column in the same way as through an input.
+		v, err := a.parse(row.AppendJSON(nil, asStored(columns[col].Type), n.joinedValue(parent, col)))
+		if err != nil || castOf(v, a.typ) != a.cast {
+			return nil, false
+		}
+		args[a.at] = sqldialect.Arg(n.Query.Table.Engine, v)
+	}
+	return args, true
+}
+
 // BindAll returns a query that the related rows of all the parents match.
 func (n *Nested) BindAll(root *Bound, parents []row.Row) (*Bound, error) {
 	b, err := n.all.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte {
@@ -106,12 +140,24 @@ func (n *Nested) input(root *Bound, appendValue func(text []byte, col int, t row
 	return Input{Text: string(text) + "}"}
 }
 
-// Total turns a result of [Nested.Bind] into the query for its count or sum. Its statements select
-// one row of the returned table.
-func (n *Nested) Total(b *Bound) (*Bound, *row.Table) {
-	q, total := *b.Query, *b
-	q.total, q.order, total.Query = n, nil, &q
-	return &total, &row.Table{Name: q.Table.Name, Engine: q.Table.Engine, Columns: []row.Column{{Name: n.Kind, Type: n.Type}}}
+// BindTotal returns the query for the count or sum of one parent. Its statements select one row of
+// [Nested.TotalTable].
+func (n *Nested) BindTotal(root *Bound, parent row.Row) (*Bound, error) {
+	b, err := n.Bind(root, parent)
+	if err != nil {
+		return nil, err
+	}
+	q := *b.Query
+	q.total = n
+	q.order = nil
+	b.Query = &q
+	return b, nil
+}
+
+// TotalTable describes the row of a count or sum.
+func (n *Nested) TotalTable() *row.Table {
+	t := n.Query.Table
+	return &row.Table{Name: t.Name, Engine: t.Engine, Columns: []row.Column{{Name: n.Kind, Type: n.Type}}}
 }
 
 // selectList writes the columns of a read.

@@ -50,6 +50,10 @@ type Many struct {
 	SQL    string
 	Shared []any
 	Args   []any
+
+	// ofParent lists the Args that are values of an include's parent. It is nil if the parent also
+	// decides about the text.
+	ofParent []parentArg
 }
 
 // Many returns a statement that reads the first rows of the query for this input and others. It
@@ -96,12 +100,16 @@ func (b *Bound) Many(limit int) (m Many, ok bool) {
 	}
 	w.text("n) ORDER BY u.n) AS _p CROSS JOIN LATERAL (")
 	if q.Definition.SQL != "" {
-		return Many{w.manyInOrder(w.String(), read), w.args, w.each}, true
+		return Many{SQL: w.manyInOrder(w.String(), read), Shared: w.args, Args: w.each}, true
 	}
 	w.text(read, ") AS t ORDER BY _p.n", strings.Repeat(", ", bit(len(q.order) > 0)))
 	w.row = "t."
 	w.order()
-	return Many{"SELECT _p.n, t.*" + w.String(), w.args, w.each}, true
+	m = Many{SQL: "SELECT _p.n, t.*" + w.String(), Shared: w.args, Args: w.each}
+	if !w.parentDecides && !w.pattern {
+		m.ofParent = w.ofParent
+	}
+	return m, true
 }
 
 func (w *writer) read(r Read) {
@@ -198,7 +206,7 @@ func (w *writer) placeNulls(k row.OrderKey) {
 type writer struct {
 	strings.Builder
 	q       *Query
-	in      values
+	in      values // read it through [writer.inputOf]
 	bound   *Bound
 	leaves  map[*node]*bound // of the bound; made when a watch needs them
 	row     string           // the prefix of a column
@@ -218,10 +226,12 @@ type writer struct {
 	inverted  bool       // unreadable times have the opposite outcome: see [writer.timedLeaf]
 
 	// Used for [Bound.Many].
-	many    bool
-	each    []any    // the arguments that differ between inputs: _p.a1 and so on
-	casts   []string // the types of each
-	pattern bool     // each has a pattern
+	many          bool
+	each          []any    // the arguments that differ between inputs: _p.a1 and so on
+	casts         []string // the types of each
+	pattern       bool     // each has a pattern
+	ofParent      []parentArg
+	parentDecides bool // a value of the parent was read for anything but an argument
 }
 
 func newWriter(b *Bound) *writer {
@@ -266,7 +276,16 @@ func (w *writer) key(k row.OrderKey) {
 // arg writes the value of an argument.
 func (w *writer) arg(a arg) {
 	v, _ := w.in.resolve(a) // Bind has resolved it before
+	if w.many && strings.HasPrefix(a.param, parentPrefix) {
+		w.ofParent = append(w.ofParent, parentArg{arg: a, at: len(w.each), cast: castOf(v, a.typ)})
+	}
 	w.value(v, a.typ, a.param != "")
+}
+
+// inputOf returns the input, for reading an argument whose value may decide about the text.
+func (w *writer) inputOf(a arg) values {
+	w.parentDecides = w.parentDecides || strings.HasPrefix(a.param, parentPrefix)
+	return w.in
 }
 
 // value writes a parameter of the statement, with a cast for the comparison with a column of the
@@ -284,11 +303,15 @@ func (w *writer) value(v row.Value, t row.Type, input bool) {
 		}
 		return
 	}
-	a := sqldialect.Arg(w.q.Table.Engine, v)
+	w.cast(sqldialect.Arg(w.q.Table.Engine, v), castOf(v, t), input)
+}
+
+// castOf returns the type in which a value is compared with a column of type t.
+func castOf(v row.Value, t row.Type) string {
 	if t.Kind == row.Int && v.Kind() == row.Numeric {
 		t = row.Type{Kind: row.Numeric}
 	}
-	w.cast(a, castName(t), input)
+	return castName(t)
 }
 
 func (w *writer) cast(a any, name string, input bool) {
@@ -378,7 +401,7 @@ func (w *writer) leaf(n *node) {
 		w.text("TRUE")
 		return
 	}
-	if n.arg.words && w.in.blankSearch(n.arg.param) {
+	if n.arg.words && w.inputOf(n.arg).blankSearch(n.arg.param) {
 		w.truth(row.BoolValue(n.op == opTrue))
 		return
 	}
@@ -408,7 +431,7 @@ func (w *writer) leaf(n *node) {
 		if n.op == opNotParam {
 			w.text("NOT ")
 		}
-		v, _ := w.in.resolve(n.arg)
+		v, _ := w.inputOf(n.arg).resolve(n.arg)
 		if w.many {
 			w.truth(v)
 			return
@@ -416,7 +439,7 @@ func (w *writer) leaf(n *node) {
 		w.value(v, row.Type{Kind: row.Bool}, true)
 	case opParamNull, opParamGiven:
 		var v row.Value
-		if raw := string(w.in[n.arg.param]); raw != "null" {
+		if raw := string(w.inputOf(n.arg)[n.arg.param]); raw != "null" {
 			v = row.TextValue(raw)
 		}
 		if w.many {
@@ -511,7 +534,7 @@ func (w *writer) inList(n *node) {
 			return
 		}
 	} else if n.byList {
-		values, given, _ = w.in.list(n.arg)
+		values, given, _ = w.inputOf(n.arg).list(n.arg)
 		if w.q.dialect().ArrayParams {
 			w.text(map[bool]string{false: " = ANY(", true: " <> ALL("}[not])
 			w.array(n.arg)

@@ -145,11 +145,11 @@ func asDay(v row.Value) row.Value {
 // timeInputLeaf writes a leaf of [compiler.takeInstants].
 func (w *writer) timeInputLeaf(n *node) {
 	if !n.byList {
-		given, _ := w.in.resolve(n.arg) // Bind has resolved it before.
+		given, _ := w.inputOf(n.arg).resolve(n.arg) // Bind has resolved it before.
 		w.timeTest(n, given)
 		return
 	}
-	values, _, _ := w.in.list(n.arg)
+	values, _, _ := w.inputOf(n.arg).list(n.arg)
 	if len(values) == 0 {
 		w.leaf(n)
 		return

@@ -50,7 +50,7 @@ func NewStatement(table *row.Table, form Form) *Statement {
 
 // Add adds an input with its [query.Many.Args]. Equal arguments are read once.
 func (st *Statement) Add(input int, args []any) {
-	key := fmt.Sprintf("%#v", args)
+	key := keyOf(args)
 	at, known := st.byArgs[key]
 	if !known {
 		at = len(st.batch.Args)
@@ -59,6 +59,20 @@ func (st *Statement) Add(input int, args []any) {
 		st.inputs = append(st.inputs, nil)
 	}
 	st.inputs[at] = append(st.inputs[at], input)
+}
+
+// keyOf returns a text that is equal for equal arguments. Nearly all are strings.
+func keyOf(args []any) string {
+	key := make([]byte, 0, 64)
+	for _, a := range args {
+		if text, ok := a.(string); ok {
+			key = strconv.AppendInt(key, int64(len(text)), 10)
+			key = append(append(key, ':'), text...)
+		} else {
+			key = fmt.Appendf(key, "(%#v)", a)
+		}
+	}
+	return string(key)
 }
 
 // Run passes each row of an input to a sink, and calls complete as soon as an input has all its
@@ -117,40 +131,4 @@ func Alone(ctx context.Context, q *query.Query) context.Context {
 	work := lanes.WorkOf(ctx)
 	work.Unprepared = true
 	return lanes.With(ctx, work)
-}
-
-// Select reads at most limit rows for each bound, and returns the number of statements. The sink
-// gets each row, which is of the given table, and the index of its bound.
-func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*query.Bound, limit int, to rowstream.Sink) (statements int, err error) {
-	var copies Copies
-	bySQL := map[string]*Statement{}
-	batcher, batching := s.(feed.BatchSnapshot)
-	for i, b := range bounds {
-		var many Form
-		joins := batching && len(bounds) > 1
-		if joins { // Writing a statement is a large part of what a read costs the server.
-			many, joins = FormOf(b, limit)
-		}
-		if joins {
-			if bySQL[many.SQL] == nil {
-				bySQL[many.SQL] = NewStatement(table, many)
-			}
-			bySQL[many.SQL].Add(i, many.Args)
-			continue
-		}
-		statements++
-		one := b.SQL(query.Read{Limit: limit})
-		take := func(_ int, r row.Row) error { return to.Take(i, copies.Share(table, r)) }
-		read := feed.Select{Table: table, SQL: one.SQL, Args: one.Args}
-		if err := rowstream.Select(Alone(ctx, b.Query), s, read, rowstream.Sink{Take: take, RowLimit: to.RowLimit}); err != nil {
-			return statements, err
-		}
-	}
-	for _, st := range bySQL {
-		statements += st.Count()
-		if err := st.Run(ctx, batcher, &copies, to, nil); err != nil {
-			return statements, err
-		}
-	}
-	return statements, nil
 }

@@ -143,7 +143,7 @@ func (l *Lender) find(w *watcher, accepts func(*watcher) bool) (best *watcher) {
 // watcher that has all its rows is filed under some of these values.
 func (w *watcher) sample() row.Row {
 	r := slices.Repeat(row.Row{row.AbsentValue()}, len(w.Query.Table.Columns))
-	if access := w.bound.Access(); len(access) > 0 {
+	if access := w.conditions(); len(access) > 0 {
 		for i, column := range access[0].Columns {
 			r[column] = access[0].Keys[0][i]
 		}

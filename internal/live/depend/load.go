@@ -75,7 +75,8 @@ func (t *Tracker) nextWatcher() (w *watcher, filled bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	if len(w.bound.Access()) == 0 {
+	w.access = w.bound.Access()
+	if len(w.access) == 0 {
 		w.rows = map[row.Value]row.Row{}
 		return w, true, nil
 	}

@@ -71,7 +71,8 @@ func (r *Router) Add(t *Tracker) {
 		w.index = x
 		w.countIn(r.Ledger)
 		w.post(everyWatcher)
-		access := w.bound.Access()
+		access := w.conditions()
+		w.access = nil
 		w.postKeys(access)
 		for _, a := range access {
 			on := columns{foldings: a.Foldings}

@@ -47,6 +47,7 @@ type watcher struct {
 	*query.Watch
 	tracker  *Tracker
 	bound    *query.Bound
+	access   []query.Access        // that of bound, until a router has filed the watcher
 	rows     map[row.Value]row.Row // nil if there are too many
 	shared   bool                  // rows must be copied before a change
 	postings []uint64
@@ -236,4 +237,12 @@ func Filled(q *query.Query, now, old row.Row) row.Row {
 		}
 	}
 	return now
+}
+
+// conditions returns those by which an index finds the watcher's rows.
+func (w *watcher) conditions() []query.Access {
+	if w.access != nil {
+		return w.access
+	}
+	return w.bound.Access()
 }

@@ -123,7 +123,11 @@ type parentsOf struct {
 type wanted struct {
 	*cell
 	requests []*Request
-	bound    *query.Bound
+}
+
+// asParent returns what the cell is read for. Its requests agree in all that the include reads.
+func (w *wanted) asParent() batch.Parent {
+	return batch.Parent{Root: w.requests[0].bound, Row: w.parent}
 }
 
 // step is one part of reading the cells of an include.
@@ -138,9 +142,9 @@ func (d *Draft) enterPrivate(_ context.Context, _ feed.Snapshot, cells []*wanted
 
 // load reads one include, and those below it.
 func (d *Draft) load(ctx context.Context, s feed.Snapshot, n *nested, depth int, parents []parentsOf) error {
-	cells, err := d.want(n, depth, parents)
-	if err != nil || len(cells) == 0 {
-		return err
+	cells := d.want(n, depth, parents)
+	if len(cells) == 0 {
+		return nil
 	}
 	steps := []step{d.readScopes, d.readRows, d.readTotals, d.readRecords}
 	if d.Private != nil {
@@ -173,31 +177,31 @@ func (d *Draft) load(ctx context.Context, s feed.Snapshot, n *nested, depth int,
 }
 
 // want returns a cell for each distinct parent.
-func (d *Draft) want(n *nested, depth int, parents []parentsOf) (cells []*wanted, err error) {
+func (d *Draft) want(n *nested, depth int, parents []parentsOf) (cells []*wanted) {
 	type need struct {
 		cell    *cell
 		request *Request
 	}
-	byCell, needs := map[*cell]*wanted{}, map[need]bool{}
+	byCell := map[*cell]*wanted{}
+	further := map[need]bool{} // the needs of all requests but each cell's first
 	for _, p := range parents {
 		for i := 0; i < len(p.rows) && p.request.Exceeded == ""; i++ {
 			c := d.cellOf(p.request, n, depth, p.rows[i])
-			if c == nil || c.scope != nil && byCell[c] == nil || needs[need{c, p.request}] {
-				continue // a cell that has a scope was read by an earlier step of a fetch
+			w := byCell[c]
+			switch {
+			case c == nil:
+			case w == nil && c.scope != nil: // An earlier step of a fetch has read it.
+			case w == nil:
+				w = &wanted{cell: c, requests: []*Request{p.request}}
+				byCell[c] = w
+				cells = append(cells, w)
+			case w.requests[0] != p.request && !further[need{c, p.request}]:
+				further[need{c, p.request}] = true
+				w.requests = append(w.requests, p.request)
 			}
-			needs[need{c, p.request}] = true
-			if byCell[c] == nil {
-				b, err := n.Bind(p.request.bound, c.parent)
-				if err != nil {
-					return nil, err
-				}
-				byCell[c] = &wanted{cell: c, bound: b}
-				cells = append(cells, byCell[c])
-			}
-			byCell[c].requests = append(byCell[c].requests, p.request)
 		}
 	}
-	return cells, nil
+	return cells
 }
 
 // readScopes gives the cells of each level a scope.
@@ -249,9 +253,9 @@ func (d *Draft) count(statements int, err error) error {
 
 func (d *Draft) readRows(ctx context.Context, s feed.Snapshot, cells []*wanted) error {
 	n := cells[0].nested()
-	bounds := make([]*query.Bound, len(cells))
+	parents := make([]batch.Parent, len(cells))
 	for i, w := range cells {
-		bounds[i] = w.bound
+		parents[i] = w.asParent()
 	}
 	most := d.store.capacity(n)
 	var waste rowstream.Waste
@@ -273,7 +277,8 @@ func (d *Draft) readRows(ctx context.Context, s feed.Snapshot, cells []*wanted) 
 		}
 		return d.store.limits.Bytes
 	}
-	return d.count(batch.Select(ctx, s, n.Query.Table, bounds, most+1, rowstream.Sink{Take: take, RowLimit: rowLimit}))
+	related := batch.Related{Include: n, Limit: most + 1}
+	return d.count(batch.SelectRelated(ctx, s, related, parents, rowstream.Sink{Take: take, RowLimit: rowLimit}))
 }
 
 // rejected reports whether all results that have the cell have exceeded a limit.
@@ -330,21 +335,19 @@ func (d *Draft) readTotals(ctx context.Context, s feed.Snapshot, cells []*wanted
 	if !folded(n) {
 		return nil
 	}
-	var table *row.Table
 	var asked []*Group
-	var bounds []*query.Bound
+	var parents []batch.Parent
 	for _, w := range cells {
 		total, exact := totalOf(n, w.group.rows)
 		if exact && w.group.complete {
 			w.group.total = total
 			continue
 		}
-		var b *query.Bound
-		b, table = n.Total(w.bound)
 		asked = append(asked, w.group)
-		bounds = append(bounds, b)
+		parents = append(parents, w.asParent())
 	}
-	return d.count(batch.Select(ctx, s, table, bounds, 1, rowstream.Sink{Take: func(i int, r row.Row) error {
+	related := batch.Related{Include: n, Total: true, Limit: 1}
+	return d.count(batch.SelectRelated(ctx, s, related, parents, rowstream.Sink{Take: func(i int, r row.Row) error {
 		d.Rows++
 		asked[i].total = r[0]
 		return nil
@@ -357,17 +360,14 @@ func (d *Draft) readRecords(ctx context.Context, s feed.Snapshot, cells []*wante
 	if inc.Junction == nil {
 		return nil
 	}
-	rows := inc.Junction.Rows
-	bounds := make([]*query.Bound, len(cells))
+	root := &query.Bound{Input: query.Input{Text: "{}"}}
+	parents := make([]batch.Parent, len(cells))
 	for i, w := range cells {
-		b, err := rows.Bind(&query.Bound{Input: query.Input{Text: "{}"}}, w.parent)
-		if err != nil {
-			return err
-		}
-		bounds[i] = b
+		parents[i] = batch.Parent{Root: root, Row: w.parent}
 	}
+	related := batch.Related{Include: inc.Junction.Rows, Limit: maxRecords + 1}
 	records := make([][]record, len(cells))
-	err := d.count(batch.Select(ctx, s, rows.Query.Table, bounds, maxRecords+1, rowstream.Sink{Take: func(i int, r row.Row) error {
+	err := d.count(batch.SelectRelated(ctx, s, related, parents, rowstream.Sink{Take: func(i int, r row.Row) error {
 		d.Rows++
 		records[i] = append(records[i], inc.recordOf(r))
 		return nil
