@@ -74,8 +74,18 @@ func New(id string, claims map[string]any) access.Actor {
 	return actor
 }
 
+// Claims returns the claims in a decoded member claims, and whether it is an object. An empty array
+// counts as one, because that is how PHP encodes an empty map.
+func Claims(member any) (claims map[string]any, ok bool) {
+	if list, isList := member.([]any); isList {
+		return nil, len(list) == 0
+	}
+	claims, ok = member.(map[string]any)
+	return claims, ok
+}
+
 func isNested(members map[string]any) bool {
-	_, hasClaims := members["claims"].(map[string]any)
+	_, hasClaims := Claims(members["claims"])
 	for name, value := range members {
 		switch {
 		case name == "id":

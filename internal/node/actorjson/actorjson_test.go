@@ -19,6 +19,7 @@ func TestBothShapesGiveTheAttributesOfTheirActor(t *testing.T) {
 		{"null claims", `{"id":"a","claims":null}`, `{"id":"a","sub":"a"}`},
 		{"a large number", `{"id":"a","claims":{"n":9007199254740993,"sub":"a"}}`, `{"id":"a","n":9007199254740993,"sub":"a"}`},
 		{"an anonymous handler's actor", `{"claims":{}}`, `{"id":null}`},
+		{"PHP's empty claims", `{"id":7,"claims":[]}`, `{"id":"7","sub":"7"}`},
 		{"an empty id", `{"id":""}`, `{"id":null}`},
 		{"a nested claim named claims", `{"id":"a","claims":{"claims":{"k":1}}}`, `{"claims":{"k":1},"id":"a","sub":"a"}`},
 		{"either shape", `{"id":"a","claims":{"k":1}}`, `{"claims":{"k":1},"id":"a","k":1,"sub":"a"}`},

@@ -85,6 +85,16 @@ func TestAnswersAreCachedUntilExpiryOrInvalidation(t *testing.T) {
 	})
 }
 
+func TestOnlyAnEmptyArrayCountsAsClaims(t *testing.T) {
+	t.Parallel()
+	for claims, valid := range map[string]bool{`[]`: true, `{}`: true, `null`: true, `["admin"]`: false, `1`: false} {
+		who, err := parseActor([]byte(`{"id":3,"claims":` + claims + `}`))
+		if (err == nil) != valid || valid && who.Claims["sub"] != "3" {
+			t.Errorf("claims %s: got %v, %v", claims, who, err)
+		}
+	}
+}
+
 func TestInvalidationVoidsAnAnswerInFlight(t *testing.T) {
 	withBackend(t, func(t *testing.T, z *Authorizer, b *fakeBackend) {
 		b.answer = func(*http.Request, question) string {

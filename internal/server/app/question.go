@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/base/units"
 	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/node/actorjson"
 )
 
 // The types of questions other than those of guards.
@@ -99,7 +100,7 @@ func parseActor(raw json.RawMessage) (who access.Actor, err error) {
 	case string, int64:
 		who.ID = fmt.Sprint(id)
 	}
-	claims, ok := fields["claims"].(map[string]any)
+	claims, ok := actorjson.Claims(fields["claims"])
 	if err != nil || who.ID == "" || !ok && fields["claims"] != nil {
 		return who, errors.New(`the answer needs refuse, or an actor such as {"id": "7", "claims": {}}`)
 	}
