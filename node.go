@@ -150,7 +150,7 @@ func (n *Node) Can(
 // documents and waiting requests: call it after a logout, or when the actor's rights have changed.
 // When it returns, nothing more reaches a connection on this node that has lost access. Connections
 // whose guards have not answered when ctx ends, or after twice [Options.CommandTimeout], are
-// closed.
+// closed. With [Options.Cookies], it all happens again after 2 s and 10 s.
 //
 // In a cluster the other nodes do the same. An error means that they could not be told, and this
 // node has done its part: call it again.

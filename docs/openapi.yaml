@@ -838,7 +838,12 @@ paths:
       description: Call it when the actor's rights have changed. In a cluster all nodes do it. The answer comes when this node has done it and the others have been told.
       operationId: reauthorize
       security: [{key: []}]
-      parameters: [{$ref: "#/components/parameters/Actor"}]
+      parameters:
+        - {$ref: "#/components/parameters/Actor"}
+        - name: wait
+          in: query
+          description: With false, the answer comes at once, and the actor gets nothing new until the guards have answered.
+          schema: {type: boolean, default: true}
       responses:
         "200":
           description: Done here, and ordered on the other nodes.

@@ -22,7 +22,7 @@ const (
 // documents and waiting requests: call it after a logout, or when the actor's rights have changed.
 // When it returns, nothing more reaches a connection on this node that has lost access. Connections
 // whose guards have not answered when ctx ends, or after twice [Options.CommandTimeout], are
-// closed.
+// closed. With [Options.Cookies], it all happens again after 2 s and 10 s.
 //
 // In a cluster the other nodes do the same. An error means that they could not be told, and this
 // node has done its part: call it again.
@@ -33,7 +33,23 @@ func (n *Node) Reauthorize(ctx context.Context, actor string) error {
 		return nil
 	}
 	n.reauthorize(ctx, actor)
+	n.reauthorizeLater(actor)
 	return n.order(ctx, cluster.Order{Do: orderReauthorize, Actor: actor})
+}
+
+// reauthorizeLater asks about an actor's cookie sessions twice more. Frameworks announce a logout
+// before they end its session, and a backend with one worker cannot answer during its own call.
+func (n *Node) reauthorizeLater(actor string) {
+	if !n.opts.Cookies {
+		return
+	}
+	for _, delay := range []time.Duration{2 * time.Second, 10 * time.Second} {
+		time.AfterFunc(delay, func() {
+			if !n.draining.Load() {
+				n.ordered.Go(func() { n.reauthorize(context.Background(), actor) })
+			}
+		})
+	}
 }
 
 func (n *Node) reauthorize(ctx context.Context, actor string) {
@@ -111,6 +127,7 @@ func (n *Node) startReauthorize(actor string) {
 			holder.Reauthorize(context.Background(), actor)
 		})
 	}
+	n.reauthorizeLater(actor)
 }
 
 // missedOrders is called when any actor may have been revoked without this node's knowledge. No
@@ -146,9 +163,7 @@ func (n *Node) spread() {
 func (n *Node) actorRoutes() []rest.Route {
 	const at = "/v1/actors/{actor}"
 	return []rest.Route{
-		rest.ForBackends(http.MethodPost, at+"/reauthorize", n.serveActor(func(r *http.Request, actor string) (any, error) {
-			return map[string]any{}, n.Reauthorize(r.Context(), actor)
-		})),
+		rest.ForBackends(http.MethodPost, at+"/reauthorize", n.serveActor(n.serveReauthorize), "wait"),
 		rest.ForBackends(http.MethodPost, at+"/disconnect", n.serveActor(func(r *http.Request, actor string) (any, error) {
 			closed, err := n.Disconnect(r.Context(), actor)
 			return map[string]int{"closed": closed}, err
@@ -162,6 +177,19 @@ func (n *Node) actorRoutes() []rest.Route {
 			return map[string]int{"ended": ended}, err
 		}), "channel"),
 	}
+}
+
+// serveReauthorize responds once the guards have answered. With wait=false it responds as soon as
+// the actor's data is held back, so that the caller's worker is free to answer them.
+func (n *Node) serveReauthorize(r *http.Request, actor string) (any, error) {
+	switch wait := r.URL.Query().Get("wait"); {
+	case wait != "" && wait != "true" && wait != "false":
+		return nil, wire.Errorf(wire.CodeQueryInvalid, "the parameter wait must be true or false")
+	case wait != "false" || n.draining.Load():
+		return map[string]any{}, n.Reauthorize(r.Context(), actor)
+	}
+	n.startReauthorize(actor)
+	return map[string]any{}, n.order(r.Context(), cluster.Order{Do: orderReauthorize, Actor: actor})
 }
 
 func (n *Node) serveActor(do func(r *http.Request, actor string) (any, error)) http.HandlerFunc {

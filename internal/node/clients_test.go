@@ -76,6 +76,11 @@ var clientRules = []clientRule{
 		a.reauthorizeAnn()
 		phone.wantEnd(neverPublished)
 	})},
+	{name: "logout that is announced too early", options: Options{Cookies: true}, test: endsSoonAfter(func(a *clientApp) {
+		a.reauthorizeAnn()
+		a.signOut("laptop")
+	})},
+	{name: "logout that does not wait", test: testLogoutThatDoesNotWait},
 	{name: "logout during authentication", test: testLogoutDuringAuthentication},
 	{name: "logout during a refresh", test: endsAfter(logOutDuringARefresh)},
 	{name: "session of another actor", test: endsAfter(func(_ *testing.T, a *clientApp) {
@@ -207,6 +212,19 @@ func TestEveryKindOfClientEndsWhenItsCheckHasFailedForTooLong(t *testing.T) {
 			ann.wantEnd("secret")
 		})
 	}
+}
+
+// The backend's only worker makes the call, so it answers no question before the call has returned.
+func testLogoutThatDoesNotWait(t *testing.T, a *clientApp) {
+	ann := a.followInEveryWay("laptop")
+	free := make(chan struct{})
+	waitForWorker := func(*Grant) { <-free }
+	a.refreshed.Store(&waitForWorker)
+	a.signOut("laptop")
+	a.call(http.MethodPost, "/v1/actors/ann/reauthorize?wait=false", "", nil)
+	a.publish("secret")
+	close(free)
+	ann.wantEnd("secret")
 }
 
 func testLogoutDuringAuthentication(t *testing.T, a *clientApp) {
