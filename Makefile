@@ -39,7 +39,7 @@ MYSQL_STEPS = go-mysql-8.4 go-mysql-8.0 go-mysql-9.6 go-mariadb
 .PHONY: ci lint test race neighbours mysql browser faults check format docs web fresh build clean
 .PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps binary peers nats-server
 .PHONY: go-lint go-cross go-matrix $(GO_STEPS) $(MYSQL_STEPS)
-.PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e
+.PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e php-lint
 .PHONY: demo tracker workspace bench speed compare fuzz long soak matrix vuln release release-test
 
 JS_MODULES  = js/node_modules/.installed
@@ -68,7 +68,7 @@ neighbours:
 mysql:
 	@scripts/stage $@ server-deps binary go-mysql-8.4
 browser:
-	@scripts/stage $@ server-deps browser-deps nats-server binary peers js-build js-package js-native e2e
+	@scripts/stage $@ server-deps browser-deps nats-server binary peers php-lint js-build js-package js-native e2e
 faults:
 	@scripts/stage $@ server-deps nats-server binary go-test go-faults
 
@@ -114,7 +114,7 @@ race-deps:
 server-deps:
 	scripts/install-deps postgresql redis-server nats-server pgbouncer prometheus sqlite3 curl jq procps locales
 browser-deps: $(ALL_MODULES)
-	scripts/install-deps chromium chromium-headless-shell nginx python3 php-cli
+	scripts/install-deps chromium chromium-headless-shell nginx python3 php-cli composer php-laravel-framework php-sqlite3
 
 js/e2e/node_modules/.installed: | $(JS_MODULES)
 
@@ -180,6 +180,10 @@ docs:
 fresh: web
 	@if [ -n "$$(git status --porcelain -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist; exit 1; fi
 
+# PHP comes with the browser tests, so this is a step of their stage.
+php-lint:
+	@if command -v php >/dev/null; then for file in $$(find php -name '*.php'); do php -l $$file || exit; done; else echo "skipped: PHP's linter"; fi
+
 # Real Chromium against the real binary.
 e2e: $(if $(RUN_DIR),,deps)
 	cd js && $(NPM) run --silent e2e $(VITEST_REPORT)
@@ -222,7 +226,7 @@ matrix:
 	@scripts/stage $@ deps go-matrix
 
 long-deps: deps
-	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2
+	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2 php-mysql
 backend-deps:
 	scripts/install-deps bundler puma ruby-rails ruby-pg composer php-laravel-framework php-pgsql
 

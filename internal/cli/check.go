@@ -51,6 +51,9 @@ func (c *checkCmd) Run(ctx context.Context, p *program) error {
 		return source.Locate(err)
 	}
 	fmt.Fprintf(p.stdout, "%s is valid.\n", file)
+	if !strings.Contains(string(cfg.Database), config.PlaceholderURL) { // Laravel's variables may name it.
+		delete(unset, "DATABASE_URL")
+	}
 	if len(unset) > 0 {
 		fmt.Fprintf(p.stdout, "Not set here, and needed to serve: %s\n", strings.Join(slices.Sorted(maps.Keys(unset)), ", "))
 	}

@@ -62,6 +62,9 @@ const existingApp = "docs/guides/existing-app.md"
 // liveEndpoints does the same, with js/e2e/guide-live-endpoints.test.ts.
 const liveEndpoints = "docs/guides/live-endpoints.md"
 
+// laravel does the same, with js/e2e/guide-laravel.test.ts.
+const laravel = "docs/guides/laravel.md"
+
 // homePage is the first page of the site.
 const homePage = "site/home.md"
 
@@ -104,7 +107,7 @@ func examples(t *testing.T) (found []example) {
 func in(t *testing.T, languages string) (some []example) {
 	t.Helper()
 	for _, e := range examples(t) {
-		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.page != existingApp && e.page != liveEndpoints && e.page != mysqlPage && e.language != "" && strings.Contains(languages, e.language) {
+		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.page != existingApp && e.page != liveEndpoints && e.page != laravel && e.page != mysqlPage && e.language != "" && strings.Contains(languages, e.language) {
 			some = append(some, e)
 		}
 	}
@@ -128,7 +131,7 @@ func TestEveryExampleOfTheDocumentationIsKnown(t *testing.T) {
 		_, skipped := notRun[e.String()]
 		known := strings.Contains("go yaml sh sql ts tsx vue svelte "+frameworks, e.language) && e.language != ""
 		isDiagram := e.language == "mermaid"
-		if !skipped && !known && !isDiagram && e.page != schemaChanges && e.page != existingApp && e.page != liveEndpoints {
+		if !skipped && !known && !isDiagram && e.page != schemaChanges && e.page != existingApp && e.page != liveEndpoints && e.page != laravel {
 			t.Errorf("no test runs %s", e)
 		}
 		delete(left, e.String())

@@ -21,7 +21,8 @@ import (
 	"github.com/tidewire/tidewire/internal/server/configfile"
 )
 
-// initCmd is `tidewire init`. It changes neither the database nor an existing file.
+// initCmd is `tidewire init`. It does not change the database, nor any existing file but the .env
+// of a Laravel project.
 type initCmd struct {
 	Config        string            `short:"c" help:"Configuration file to create." default:"tidewire.yaml" placeholder:"FILE"`
 	Database      string            `help:"PostgreSQL or MySQL URL, or SQLite file (default: DATABASE_URL or Laravel's DB_*, also from .env)." placeholder:"URL"`
@@ -62,16 +63,19 @@ func (c *initCmd) Run(ctx context.Context, p *program) error {
 	if err != nil {
 		return err
 	}
-	secrets := map[string]string{}
-	if env.Get(scaffold.SecretVariable) == "" {
-		secrets[scaffold.SecretVariable] = rand.Text() + rand.Text()
-	}
+	isLaravel := exists(filepath.Join(dir, "artisan")) && slices.Contains(envFiles, ".env")
+	secrets := newSecrets(env.Get, isLaravel)
 	plan, database, err := c.plan(ctx, p, env.Get, secrets)
 	if env.Err != nil && c.Database == "" { // With the flag, init connects to no URL from the files.
 		return env.Err
 	}
 	if err != nil {
 		return err
+	}
+	plan.ForLaravel = isLaravel
+	var shared map[string]string // go into Laravel's .env, where the package reads them too
+	if isLaravel {
+		shared, secrets = secrets, nil
 	}
 	files, err := supportingFiles(dir, secrets)
 	if err != nil {
@@ -91,7 +95,43 @@ func (c *initCmd) Run(ctx context.Context, p *program) error {
 		return err
 	}
 	reportPlan(p.stdout, plan)
+	if err := appendVariables(p.stdout, filepath.Join(dir, ".env"), shared); err != nil {
+		return err
+	}
 	c.reportFiles(p.stdout, plan, files)
+	return nil
+}
+
+// newSecrets returns a random value for each variable that the configuration needs and lacks.
+func newSecrets(getenv func(string) string, isLaravel bool) map[string]string {
+	names := []string{scaffold.SecretVariable}
+	if isLaravel {
+		names = []string{scaffold.KeyVariable, scaffold.AppSecretVariable}
+	}
+	secrets := map[string]string{}
+	for _, name := range names {
+		if getenv(name) == "" {
+			secrets[name] = rand.Text() + rand.Text()
+		}
+	}
+	return secrets
+}
+
+// appendVariables adds variables to an existing file, and reports that.
+func appendVariables(w io.Writer, path string, variables map[string]string) error {
+	if len(variables) == 0 {
+		return nil
+	}
+	names := strings.Join(slices.Sorted(maps.Keys(variables)), " and ")
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err == nil {
+		_, err = fmt.Fprintf(f, "\n%s", envLines(variables))
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("set %s yourself, because init cannot: %w", names, err)
+	}
+	fmt.Fprintf(w, "Added %s to %s\n", names, path)
 	return nil
 }
 
@@ -230,6 +270,10 @@ func (c *initCmd) reportFiles(w io.Writer, plan *scaffold.Plan, files []newFile)
 	next := dev.CalledAs() + " dev"
 	if c.Config != configfile.Default {
 		next += " -c " + c.Config
+	}
+	if plan.ForLaravel {
+		fmt.Fprintf(w, "\nInstall the package tidewire/laravel, set APP_URL to where Laravel is served, then run:\n\n  %s\n", next)
+		return
 	}
 	if plan.Entities != nil {
 		next += " --types src/tidewire.gen.ts"

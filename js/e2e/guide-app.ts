@@ -5,10 +5,10 @@ import { dirname, join } from 'node:path'
 import { expect, inject } from 'vitest'
 import { until } from './server.js'
 
-/** Returns the code blocks of a guide by language, with other ports in place of 3000 and 8080. */
+/** Returns the code blocks of a guide by language, with other ports in place of the usual ones. */
 export function blocksOf(name: string, appPort: number, port: number): (language: string) => string[] {
   const guide = readFileSync(new URL(`../../docs/guides/${name}.md`, import.meta.url), 'utf8')
-    .replaceAll(':3000', `:${appPort}`)
+    .replaceAll(/:[38]000/g, `:${appPort}`)
     .replaceAll(':8080', `:${port}`)
   return (language) =>
     [...guide.matchAll(/^```(\w+)\n(.*?)^```$/gms)].flatMap(([, one, text = '']) => (one === language ? text : []))
@@ -24,14 +24,20 @@ export class GuideApp {
   }
   readonly #running = new Set<ChildProcess>()
 
-  /** Runs a command in a process group of its own, until an address responds. */
-  async start(command: string, address: string, more: object = {}): Promise<ChildProcess> {
+  /** Runs a command in a process group of its own. */
+  spawn(command: string, more: object = {}) {
     const options = { cwd: this.folder, env: { ...this.env, ...more }, detached: true }
     const child = spawn('sh', ['-c', `exec ${command}`], options)
     this.#running.add(child)
+    child.on('exit', () => this.#running.delete(child))
+    return child
+  }
+
+  /** Spawns a command, and waits until an address responds. */
+  async start(command: string, address: string, more: object = {}): Promise<ChildProcess> {
+    const child = this.spawn(command, more)
     let output = ''
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (output += data))
-    child.on('exit', () => this.#running.delete(child))
     await until(command, async () => {
       if (!this.#running.has(child)) throw new Error(`${command} has ended: ${output}`)
       return !!(await fetch(address).catch(() => undefined))?.ok

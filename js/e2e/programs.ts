@@ -49,6 +49,8 @@ const PROGRAMS = [
   },
   { name: 'nginx', installed: inPath('nginx'), files: ['events', 'fallback', 'sessions', 'stack', 'workspace'] },
   { name: 'php', installed: inPath('php'), files: ['dev', 'backend-languages'] },
+  { name: 'composer', installed: inPath('composer'), files: ['guide-laravel'] },
+  { name: 'Laravel', installed: existsSync('/usr/share/php/Illuminate/autoload.php'), files: ['guide-laravel'] },
   { name: 'python3', installed: inPath('python3'), files: ['dev', 'backend-languages'] },
   { name: 'micromamba', installed: inPath('micromamba'), files: ['live-endpoints-drivers'] },
   { name: 'curl', installed: inPath('curl'), files: ['dev'] },

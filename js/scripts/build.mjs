@@ -53,6 +53,8 @@ const modules = {
     'devtools/index': 'src/devtools/index.ts',
     'endpoints/index': 'src/endpoints/index.ts',
     'refetch/index': 'src/refetch/index.ts',
+    'laravel/index': 'src/laravel/index.ts',
+    'laravel/echo': 'src/laravel/echo.ts',
     'local/index': 'src/local/index.ts',
     'match/index': 'src/match/index.ts',
     'crosstab/index': 'src/crosstab/index.ts',

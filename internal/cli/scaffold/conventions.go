@@ -79,7 +79,7 @@ func (p *Plan) now(t *survey.Table, c row.Column) string {
 		return timeformat.Millis
 	case sample.Kind() == row.Text && len(sample.Text()) > 10:
 		return map[byte]string{'T': timeformat.ISO, ' ': timeformat.SQL}[sample.Text()[10]]
-	case (p.Framework == "Rails" || p.Framework == "Django") && strings.HasPrefix(strings.ToLower(t.Columns[c.Name].Type), "datetime"):
+	case slices.Contains([]string{"Rails", "Django", "Laravel"}, p.Framework) && strings.HasPrefix(strings.ToLower(t.Columns[c.Name].Type), "datetime"):
 		return timeformat.SQL
 	case p.Framework == "Prisma":
 		return timeformat.Millis

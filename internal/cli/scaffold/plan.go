@@ -47,6 +47,8 @@ type Plan struct {
 	QueriesLimited bool
 	// Advice names the flags that the policies seem to need, or is empty.
 	Advice string
+	// ForLaravel leaves authentication and channels to the Laravel package.
+	ForLaravel bool
 
 	db       *survey.Database
 	security sqlrole.Config

@@ -15,6 +15,9 @@ import (
 const (
 	SchemaFile     = "tidewire.schema.json"
 	SecretVariable = "TIDEWIRE_JWT_SECRET"
+	// The Laravel package reads these two as well.
+	KeyVariable       = "TIDEWIRE_KEY"
+	AppSecretVariable = "TIDEWIRE_SECRET"
 )
 
 const header = `# yaml-language-server: $schema=` + SchemaFile + `
@@ -26,6 +29,21 @@ auth:
   jwt: {secret_env: ` + SecretVariable + `}
 # allowed_origins: ["https://app.example.com"] # tidewire dev allows localhost
 http_fallback: true # clients without WebSocket connect by POST /v1/connections
+`
+
+const laravelHeader = `# yaml-language-server: $schema=` + SchemaFile + `
+
+env_file: %s # keep out of version control; the environment takes precedence
+# The package tidewire/laravel answers at this address, with the session and routes/channels.php.
+app: {url: "${APP_URL}/tidewire", secret_env: ` + AppSecretVariable + `, ask: connect}
+backend_keys: [{name: laravel, key_env: ` + KeyVariable + `}]
+allowed_origins: ${APP_URL}
+auth: {anonymous: true} # guests get public channels and live pages
+http_fallback: true # clients without WebSocket connect by POST /v1/connections
+
+# The first pattern that matches applies, so add channels with a row guard above this one.
+channels:
+  - {pattern: "**", guard: app, presence: true}
 `
 
 const withoutDatabase = `
@@ -77,7 +95,14 @@ func (w *writer) item(section, format string, args ...any) {
 // YAML returns the configuration file. database is the value of that key, in YAML.
 func (p *Plan) YAML(database string, envFiles []string) []byte {
 	w := &writer{}
-	fmt.Fprintf(w, header, sequence(envFiles))
+	if p.ForLaravel {
+		fmt.Fprintf(w, laravelHeader, sequence(envFiles))
+	} else {
+		fmt.Fprintf(w, header, sequence(envFiles))
+	}
+	if p.db == nil && p.ForLaravel {
+		return w.Bytes()
+	}
 	if p.db == nil {
 		w.line(withoutDatabase)
 		return w.Bytes()
@@ -117,7 +142,9 @@ func (p *Plan) YAML(database string, envFiles []string) []byte {
 			w.item("mutations", "{name: %s, entity: %s, guard: *guard, %s: %s}", m.name, scalar(e.Name), m.operation, values)
 		}
 	}
-	p.suggestRowGuards(w)
+	if !p.ForLaravel {
+		p.suggestRowGuards(w)
+	}
 	for i, s := range p.Skipped {
 		if i == 0 {
 			w.line("\n# Skipped:")

@@ -1,0 +1,3 @@
+<ul id="tasks">
+  @foreach ($tasks as $task) <li>{{ $task->title }}</li> @endforeach
+</ul>
