@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"flag"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,6 +58,8 @@ CREATE INDEX comment_issue ON comment (issue_id)`
 // issueBody has 96 bytes.
 const issueBody = "Steps to reproduce: open the board, drag a card to another column, reload. The card is back now."
 
+var withForeignKeys = flag.Bool("foreignkeys", true, "whether the issue tracker on PostgreSQL has its foreign keys")
+
 // foreignKeys has the references of each table.
 var foreignKeys = map[string][]string{
 	"member":      {"(person_id) REFERENCES person (id)", "(project_id) REFERENCES project (id)"},
@@ -71,6 +74,9 @@ func boardSchemaOf(projects int) string {
 
 func postgresBoardSchema(projects int) string {
 	schema := boardSchemaOf(projects)
+	if !*withForeignKeys {
+		return schema
+	}
 	for table, keys := range foreignKeys {
 		schema += "; ALTER TABLE " + table + " ADD FOREIGN KEY " + strings.Join(keys, ", ADD FOREIGN KEY ")
 	}
