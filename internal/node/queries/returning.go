@@ -15,7 +15,7 @@ const (
 )
 
 // returning remembers the subscriptions that have lately ended with their connections, so that
-// [Config.RelatedBytes] does not take them for new ones. It is safe for concurrent use.
+// [Config.LiveBytes] does not take them for new ones. It is safe for concurrent use.
 type returning struct {
 	mu     sync.Mutex // guards below
 	counts map[returnKey]int

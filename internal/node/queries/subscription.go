@@ -211,7 +211,7 @@ func (s *subscription) read() {
 	s.readAsSpare = s.spare.Load()
 	if s.readAsSpare && !s.said {
 		ctx = live.WithSpare(ctx)
-	} else if s.said || s.queries.RelatedBytes > 0 && s.queries.returning.has(s.returnKey()) {
+	} else if s.said || s.queries.returning.has(s.returnKey()) {
 		ctx = budget.WithAdmission(ctx)
 	}
 	s.queries.openings.add(s.name, func(done func()) {
@@ -486,7 +486,7 @@ func (s *subscription) over(e *live.Entry, why error) {
 // End implements [source.Subscription].
 func (s *subscription) End(later func()) {
 	s.ended.Store(true)
-	if s.queries.RelatedBytes > 0 && s.said && !s.client.Conn().Open() {
+	if s.said && !s.client.Conn().Open() {
 		s.queries.returning.add(s.returnKey())
 	}
 	s.leave()
