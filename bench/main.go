@@ -57,6 +57,7 @@
 //
 //	wiki      opening -clients screens and each of -parts, under each form of -rules
 //	wikizero  the same without documents, searches and dashboards, beside Zero with -zero
+//	guest     guests and members open the list of all pages that they can see
 //
 // These have the database 2 ms away, and check the clients' rows too.
 //
@@ -93,7 +94,7 @@ const (
 
 var (
 	quick        = flag.Bool("quick", false, "shorter runs, for a look")
-	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,reads,storm,imports,tables,start,pgbench,chat,chatzero,company,companyzero,overload,kept,crowd,wiki,wikizero,wikirestart,backfill,datatable,policy,endpoints", "scenarios")
+	only         = flag.String("only", "idle,fanout,rate,mixed,presence,dial,recovery,backlog,commit,shared,restart,cluster,engines,writes,mix,kinds,viewers,open,totals,search,filters,reads,storm,imports,tables,start,pgbench,chat,chatzero,company,companyzero,overload,kept,crowd,wiki,wikizero,guest,wikirestart,backfill,datatable,policy,endpoints", "scenarios")
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
@@ -175,6 +176,7 @@ func run(ctx context.Context) error {
 		{"crowd", crowd},
 		{"wiki", wiki},
 		{"wikizero", wikiBesideZero},
+		{"guest", guestList},
 		{"wikirestart", wikiRestart},
 		{"backfill", backfill},
 		{"datatable", dataTable},
