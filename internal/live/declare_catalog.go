@@ -102,6 +102,7 @@ func (d *declarations) resolve(ctx context.Context, def *row.Table, templates ..
 		r, failures := &resolved{Catalog: d.catalog(ctx), def: tp.def, tables: map[row.Name]*row.Table{}}, map[row.Name]error{}
 		r.intervals = d.intervalsOf(tp)
 		r.Catalog.Served = tp.served
+		r.Catalog.Sparse = tp.policy == nil // A policy may look at any column.
 		r.Table = func(name row.Name) (*row.Table, error) {
 			if _, asked := r.tables[name]; !asked {
 				r.tables[name], failures[name] = described.Table(ctx, name)

@@ -17,8 +17,8 @@ import (
 // it therefore reads the ancestors of all tenants, where some dozen lookups would do. So if an
 // index serves the lookups, the statement keeps such a subquery correlated.
 
-// keepCorrelated marks those subqueries of a list.
-func (c *compiler) keepCorrelated() {
+// keepCorrelated marks those subqueries of a list. where is that of its definition.
+func (c *compiler) keepCorrelated(where *node) {
 	q := c.q
 	indexesOf := c.catalog.Indexes
 	if indexesOf == nil || c.nested != nil {
@@ -35,6 +35,7 @@ func (c *compiler) keepCorrelated() {
 		s := n.sub.sources[0]
 		leads := func(index []row.OrderKey) bool { return index[0].Column == s.lookup.column }
 		n.sub.correlated = slices.ContainsFunc(indexesOf(s.table), leads)
+		n.sub.long = c.planLongForm(n, where)
 	}
 }
 

@@ -198,7 +198,8 @@ type Query struct {
 	sources     []*source
 	watches     []*Watch
 	route       *Watch // of the query's own table, if it has watches
-	sparse      bool   // statements select NULL for columns outside Reads
+	sparse      bool   // statements select NULL for columns outside Reads, and routing takes any number of keys
+	omitsUnread bool   // only the former applies: see [Environment.Sparse]
 
 	clocks      ruleClocks
 	accessRules []accessRule
@@ -339,7 +340,7 @@ func (c *compiler) compile() error {
 	q.planScreening(access, rest)
 	q.access = access
 	q.where = conjunction(parts)
-	q.sparse = q.sparse || c.catalog.Sparse
+	q.omitsUnread = c.catalog.Sparse
 	if c.isOverTable() && q.AsRole() && !c.catalog.WholeRows {
 		q.sparse = true // The role may lack the other columns.
 	}
@@ -375,7 +376,7 @@ func (c *compiler) compile() error {
 	}
 	if len(q.sources) > 1 {
 		q.planWatches()
-		c.keepCorrelated()
+		c.keepCorrelated(conjunction(rest))
 	}
 	stopsEarly := def.Limit > 0 || c.nested != nil && c.nested.Aggregate()
 	q.Unprepared = stopsEarly && !q.isKeyed()

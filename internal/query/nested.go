@@ -165,7 +165,8 @@ func (w *writer) selectList() {
 	switch q := w.q; {
 	case q.total == nil:
 		for i := range q.Table.Columns {
-			if w.text(", "[:2*min(i, 1)]); q.sparse && !q.Reads.Has(i) || q.Table.Columns[i].Unreadable {
+			w.text(", "[:2*min(i, 1)])
+			if (q.sparse || q.omitsUnread) && !q.Reads.Has(i) || q.Table.Columns[i].Unreadable {
 				w.text("NULL")
 				if q.dialect().StrictSubqueries { // The read may become a derived table.
 					w.text(" AS ", sqltext.Quote(q.Table.Columns[i].Name))

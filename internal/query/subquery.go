@@ -24,6 +24,7 @@ type subquery struct {
 	fromOutside bool
 	// correlated means that a read of a list does so too: see [compiler.keepCorrelated].
 	correlated bool
+	long       *longForm // nil unless a long list has a better form
 	selects    selection
 
 	// These are set for a scalar subquery: see [writer.timedLeaf].
@@ -247,6 +248,9 @@ func (w *writer) leftOfIn(link *node) string {
 func (w *writer) subqueryTest(n *node) {
 	not := strings.Repeat("NOT ", bit(n.op == opNotExists))
 	switch link := n.sub.link; {
+	case n.sub.long != nil && n.sub.long.list == w.q && w.limited && !w.single:
+		w.longOrCorrelated(n)
+		return
 	case n.sub.correlated && w.limited:
 		w.correlatedExists(n)
 		return
