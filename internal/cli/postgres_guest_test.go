@@ -84,6 +84,8 @@ func TestPostgresDoctorFindsWhatCannotWork(t *testing.T) {
 		{"ALTER ROLE @ CONNECTION LIMIT 11", memosYAML, "PG_CONNECTIONS", true},
 		{"CREATE SCHEMA s; CREATE TABLE s.t (id int PRIMARY KEY); ALTER TABLE s.t OWNER TO @", "queries: [{name: q, from: s.t, guard: public}]", "GRANT USAGE", false},
 		{"ALTER TABLE memos ADD j json", "queries: [{name: q, from: memos, where: j = $j, guard: public}]", "operator does not exist", false},
+		{`CREATE TABLE "T" (n int)`, "queries: [{name: q, sql: SELECT n FROM T, key: [n], guard: public}]", "in double quotes", false},
+		{`CREATE TABLE "T" (n int)`, "mutations: [{name: m, sql: [DELETE FROM T], guard: public}]", "in double quotes", false},
 		{"CREATE TABLE t (n int)", "mutations: [{name: m, sql: [DELETE FROM t WHERE n = $n], guard: public}]", "permission denied", false},
 		{"CREATE TABLE t (n int); CREATE PUBLICATION tidewire FOR ALL TABLES", memosYAML, "DELETE on public.t fail", true},
 		{"ALTER TABLE memos DROP CONSTRAINT memos_pkey, ADD UNIQUE (id)", memosYAML, "REPLICA IDENTITY FULL", false},

@@ -76,7 +76,20 @@ func rejectTags(n *yaml.Node, lines [][]rune) error {
 	return nil
 }
 
-// rejectEmptyRules rejects access rules that are present but empty, which would allow everything.
+// ruleKeys are the keys of access rules, each with the advice for an empty value.
+var ruleKeys = []struct{ key, advice string }{
+	{"visible", `write the rule, or "TRUE" to show all rows that the other rules allow`},
+	{"policy", "write the rule, or remove the key to let visible decide"},
+	{"write", `write the rule, or "TRUE" to make every visible row writable`},
+	{"insert", "write the rule, or remove the key to let write and visible decide"},
+	{"update", "write the rule, or remove the key to let write decide"},
+	{"delete", "write the rule, or remove the key to let write decide"},
+	{"columns", "list the columns, or remove the key to show the default columns"},
+	{"hide", "list the columns, or remove the key"},
+	{"require", "write the condition, or remove the key to require nothing"},
+}
+
+// rejectEmptyRules rejects access rules that are present but empty, which would count as absent.
 func rejectEmptyRules(root *yaml.Node) error {
 	var lists struct {
 		Entities, Queries []map[string]yaml.Node
@@ -92,15 +105,15 @@ func rejectEmptyRules(root *yaml.Node) error {
 	}
 	var errs []error
 	for _, declaration := range slices.Concat(lists.Entities, lists.Queries, lists.Mutations, append(lists.Auth.Issuers, lists.Auth.JWT)) {
-		for _, key := range []string{"visible", "policy", "write", "insert", "update", "delete", "columns", "hide", "require"} {
-			n, present := declaration[key]
+		for _, rule := range ruleKeys {
+			n, present := declaration[rule.key]
 			line := n.Line
 			if n.Alias != nil {
 				n = *n.Alias
 			}
 			empty := n.ShortTag() == "!!null" || strings.TrimSpace(n.Value) == "" && len(n.Content) == 0
-			if present && empty && (key != "hide" || n.Kind != yaml.SequenceNode) { // hide: [] means what it says
-				errs = append(errs, Errorf("line %d: %s is empty; write the rule, or remove the key to allow everything", line, key))
+			if present && empty && (rule.key != "hide" || n.Kind != yaml.SequenceNode) { // hide: [] means what it says
+				errs = append(errs, Errorf("line %d: %s is empty; %s", line, rule.key, rule.advice))
 			}
 		}
 	}

@@ -39,6 +39,23 @@ func TestAccessRulesFailClosed(t *testing.T) {
 	wantError(t, "queries: [{columns: []}]", "columns is empty")
 }
 
+func TestAdviceForAnEmptyRuleFitsItsKey(t *testing.T) {
+	for text, want := range map[string]string{
+		"entities: [{visible: }]":  `"TRUE" to show all rows`,
+		"queries: [{visible: }]":   `"TRUE" to show all rows`,
+		"entities: [{policy: }]":   "let visible decide",
+		"entities: [{write: }]":    `"TRUE" to make every visible row writable`,
+		"entities: [{insert: }]":   "let write and visible decide",
+		"entities: [{update: }]":   "let write decide",
+		"entities: [{delete: }]":   "let write decide",
+		"entities: [{columns: }]":  "the default columns",
+		"entities: [{hide: }]":     "list the columns",
+		"mutations: [{require: }]": "require nothing",
+	} {
+		wantError(t, text, want)
+	}
+}
+
 func TestVariablesAreExpandedInSettingsOnly(t *testing.T) {
 	c, err := decode(`
 name: ${ODD}
