@@ -85,6 +85,30 @@ it('one DELETE takes everything from Bob, and one INSERT brings it back', async 
   await shows(part(bob, 'AI reply')).toContain('name is picked')
 })
 
+it('a reload and a second tab continue the reply, and a button asks again', async () => {
+  const { page, ann, bob } = await visit()
+  const query = 'SELECT reply FROM projects ORDER BY id DESC LIMIT 1'
+  const stream = () => String(execFileSync('sqlite3', ['-cmd', '.timeout 60000', server.file('board.db'), query]))
+  const first = stream()
+  await page.reload()
+  await hasEverything(ann)
+  const second = await page.context().newPage()
+  await second.goto(server.url)
+  await shows(part(second.getByRole('article', { name: 'Ann' }), 'AI reply')).toContain('The launch')
+  expect(stream()).toBe(first)
+  await second.close()
+
+  await ann.getByRole('button', { name: 'Ask again' }).click()
+  await expect.poll(stream).not.toBe(first)
+  await shows(part(bob, 'AI reply')).toContain('The launch')
+
+  // A restart of the demo leaves the name of a stream that was kept in memory.
+  const forget = "UPDATE projects SET reply = 'reply.' || id || '.gone' WHERE id = (SELECT max(id) FROM projects)"
+  execFileSync('sqlite3', ['-cmd', '.timeout 60000', server.file('board.db'), forget])
+  await page.reload()
+  await expect.poll(stream).not.toContain('gone')
+})
+
 // These are the files in site/pictures.
 for (const colorScheme of PICTURES ? (['light', 'dark'] as const) : []) {
   it(`makes the ${colorScheme} pictures of the home page`, async () => {

@@ -38,6 +38,7 @@ func (b *backend) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST /demo/project/sign-in", b.serve(b.signIn))
 	mux.Handle("POST /demo/project/reply", b.serve(b.startReply))
+	mux.Handle("POST /demo/project/ensure-reply", b.serve(b.ensureReply))
 	for name, format := range statements {
 		mux.Handle("POST /demo/project/"+name, b.serve(func(ctx context.Context, project int64) (any, error) {
 			statement := fmt.Sprintf(format, project)
@@ -101,6 +102,23 @@ func (b *backend) startReply(ctx context.Context, project int64) (any, error) {
 		return nil, err
 	}
 	return name, b.exec(ctx, "UPDATE projects SET reply = ? WHERE id = ?", name, project)
+}
+
+// ensureReply starts a reply unless the project has one. A stream does not outlive a restart if it
+// is kept in memory, so the stored name alone does not tell.
+func (b *backend) ensureReply(ctx context.Context, project int64) (any, error) {
+	var name string
+	err := b.db.Write(ctx, func(tx *sqlite.Tx) error {
+		rows, err := tx.Query("SELECT reply FROM projects WHERE id = ? AND reply IS NOT NULL", project)
+		if len(rows) > 0 {
+			name = rows[0][0].Text()
+		}
+		return err
+	})
+	if err != nil || name != "" && b.replies.exists(ctx, name) {
+		return name, err
+	}
+	return b.startReply(ctx, project)
 }
 
 func (b *backend) exec(ctx context.Context, statement string, args ...any) error {

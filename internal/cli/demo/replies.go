@@ -27,13 +27,14 @@ const (
 // may be called from any goroutine.
 type replies struct {
 	server  durable.Options
+	key     string
 	ctx     context.Context // ends with close
 	cancel  context.CancelFunc
 	writers errgroup.Group
 }
 
 func newReplies(ctx context.Context, url, key string) *replies {
-	r := &replies{server: durable.Options{
+	r := &replies{key: key, server: durable.Options{
 		URL:        url,
 		Token:      func(context.Context) (string, error) { return key, nil },
 		HTTPClient: &http.Client{Transport: &http.Transport{}}, // It uses no proxy.
@@ -57,6 +58,21 @@ func (r *replies) start(name string) error {
 		return errors.New("too many replies are being written; try again in a moment")
 	}
 	return nil
+}
+
+// exists reports whether the server has a stream.
+func (r *replies) exists(ctx context.Context, name string) bool {
+	request, err := http.NewRequestWithContext(ctx, http.MethodHead, r.server.URL+"/v1/durable-streams/"+name, nil)
+	if err != nil {
+		return false
+	}
+	request.Header.Set("Authorization", "Bearer "+r.key)
+	response, err := r.server.HTTPClient.Do(request)
+	if err != nil {
+		return false
+	}
+	_ = response.Body.Close()
+	return response.StatusCode == http.StatusOK
 }
 
 func writeScript(w *durable.Writer) error {

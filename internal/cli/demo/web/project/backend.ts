@@ -16,5 +16,8 @@ export const signIn = () => post<{ project: number; ann: string; bob: string }>(
 
 export const startReply = () => post<string>('reply')
 
+/** Starts a reply only if the project has none, so that a reload continues the stored one. */
+export const ensureReply = () => post<string>('ensure-reply')
+
 /** Resolves with the SQL that the backend has run. */
 export const runStatement = (name: 'remove-bob' | 'add-bob' | 'write') => post<string>(name)

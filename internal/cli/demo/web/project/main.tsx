@@ -1,7 +1,7 @@
 import { createRoot } from 'react-dom/client'
 import { byId } from '../../../../server/web/dom.js'
 import { startTheme } from '../../../../server/web/theme.js'
-import { signIn, startReply } from './backend.js'
+import { ensureReply, signIn } from './backend.js'
 import { Controls } from './controls.js'
 import { Pane } from './pane.js'
 import { Rule } from './rule.js'
@@ -15,7 +15,7 @@ startTheme(byId('theme', HTMLButtonElement))
 const root = createRoot(byId('app', HTMLElement))
 try {
   const { project } = await signIn()
-  await startReply()
+  await ensureReply()
   const ann = connect('ann', project)
   const bob = connect('bob', project)
   root.render(
