@@ -387,7 +387,8 @@ describe('tidewire dev', () => {
     await shows('#view-error').toContain('WRITE_FORBIDDEN')
     await shows('#view').toMatch(/Rule: task.visible: team_id IN VISIBLE team.*row.team_id = 2/s)
     await look('mutation-rejected')
-    await enter('[data-input=team]', '1')
+    await page.fill('[data-input=team]', '1')
+    await page.getByRole('button', { name: 'Run', exact: true }).dblclick({ delay: 100 }) // It must write once.
     await shows('#view').toContain('"title": "Book a room"')
     await look('mutation')
     await enter('#user-id', 'bob') // Choosing a user must not write again.

@@ -40,7 +40,12 @@ let polling = new AbortController()
 onUserChange(() => open())
 form.addEventListener('submit', (event) => {
   event.preventDefault()
-  open('submitted')
+  const isWriting = byId('view-status', HTMLElement).dataset['status'] === 'running'
+  if (!isWriting) open('submitted')
+})
+// The second click of a double click would write again, or replace the result by a rejection.
+form.addEventListener('click', (event) => {
+  if (event.detail > 1 && event.target instanceof HTMLButtonElement) event.preventDefault()
 })
 
 /** Shows the application, or the tutorial if there is none. */
