@@ -18,8 +18,13 @@ CREATE TABLE comments (id text PRIMARY KEY, issue_id text NOT NULL REFERENCES is
 CREATE TABLE visits (id text PRIMARY KEY, issue_id text NOT NULL REFERENCES issues, user_id text NOT NULL, seen bigint NOT NULL);
 
 CREATE INDEX members_by_user ON members (user_id);
-CREATE INDEX issues_by_age ON issues (project_id, created);
-CREATE INDEX issues_by_priority ON issues (project_id, priority, created);
-CREATE INDEX issues_by_title ON issues (project_id, title);
+-- Clients may sort by each of these columns in either direction, and the id breaks ties.
+CREATE INDEX issues_by_age ON issues (project_id, created, id);
+CREATE INDEX issues_by_age_desc ON issues (project_id, created DESC, id);
+CREATE INDEX issues_by_priority ON issues (project_id, priority, id);
+CREATE INDEX issues_by_priority_desc ON issues (project_id, priority DESC, id);
+CREATE INDEX issues_by_title ON issues (project_id, title, id);
+CREATE INDEX issues_by_title_desc ON issues (project_id, title DESC, id);
+CREATE INDEX issues_by_priority_and_age ON issues (project_id, priority, created);
 CREATE INDEX comments_by_issue ON comments (issue_id, created);
 CREATE INDEX visits_by_issue ON visits (issue_id, user_id, seen);

@@ -203,7 +203,8 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
       await shows(mine.page, 'aside [aria-label=Priority] :checked').toEqual([priority])
     }
     await mine.field.blur()
-    await shows(mine.page, 'footer p').toEqual([expect.stringContaining('A change was rejected')])
+    const title = await mine.page.locator('aside').getByLabel('Title').inputValue()
+    await shows(mine.page, 'footer p').toEqual([expect.stringContaining(`A change to “${title}” was rejected`)])
     await mine.stored().toBe('Theirs')
     await mine.page.getByRole('button', { name: 'Try again' }).click()
     await mine.stored().toBe('Mine')
