@@ -223,7 +223,7 @@ paths:
   /v1/queries/{name}/explain:
     get:
       summary: Explain why an actor sees a row, or does not
-      description: No guard is asked. The answer has values that the actor may not see.
+      description: The answer has values that the actor may not see.
       operationId: explain
       security: [{key: []}]
       parameters:
@@ -1137,7 +1137,7 @@ paths:
                 properties: {items: {type: array, items: {$ref: "#/components/schemas/Connection"}}}
         default: {$ref: "#/components/responses/Problem"}
     delete:
-      summary: Close a connection with code 1008
+      summary: Close a connection with code 1012, so that its client reconnects
       description: "Role: admin."
       operationId: closeConnection
       security: [{key: []}]
@@ -1557,10 +1557,11 @@ components:
       type: object
       required: [reason, index, version]
       properties:
-        reason: {enum: [shown, no row, predicate, policy, failure, limit, under way, no write]}
+        reason: {enum: [shown, no row, computed, predicate, policy, failure, limit, under way, no write]}
         index: {type: integer, description: "The row's position in the result, or -1."}
         version: {type: integer}
         error: {type: string, description: Why the policy failed.}
+        guard: {type: string, description: "Why the query's guard does not admit the actor. The reason is that of the rules alone."}
         costs: {type: array, items: {type: string}, description: Why the result's cost grows with the tenant.}
         leaves: {type: array, items: {type: string}, description: Failed tests of the row's own columns.}
         steps:
@@ -1622,6 +1623,7 @@ components:
         queued: {type: integer}
         missed: {type: integer}
         behind: {type: boolean}
+        rejected: {type: boolean, description: "A row guard has rejected it. It gets nothing, and waits for access."}
         missingClaims: {type: array, items: {type: string}, description: "Claims that the query's SQL reads and the actor lacks."}
         input: {type: string, description: "The query's input as JSON. Roles: read, admin."}
         asActor: {type: string, description: "The parameter actor for explain. Roles: read, admin."}
@@ -1643,7 +1645,7 @@ components:
         node: {type: string}
         actor: {type: string}
         mutation: {type: string}
-        rows: {type: array, items: {type: object, properties: {entity: {type: string}, key: {type: string, description: "As JSON."}}}}
+        rows: {type: array, items: {type: object, properties: {entity: {type: string}, key: {type: string, description: "As JSON. Empty for rows whose keys were not recorded."}}}}
         omitted: {type: integer, description: "The number of rows beyond the first 100."}
     AdminOperation:
       type: object

@@ -101,6 +101,9 @@ type Record struct {
 	Row json.RawMessage `json:"row,omitempty"`
 	// Created makes Row the [Answer.Row] too.
 	Created bool `json:"-"`
+	// Matched has the keys of the rows that a write with a where has changed, whose record has no
+	// ID. They are for operators, and are neither sent to the client nor stored.
+	Matched []json.RawMessage `json:"-"`
 }
 
 // Answer is what a client is told of a write that was done.

@@ -27,6 +27,7 @@ type explainCmd struct {
 
 var verdicts = map[live.Reason]string{
 	live.NoRow:     "there is no row with this key",
+	live.Computed:  "no row of the result has this key",
 	live.Predicate: "a condition excludes the row",
 	live.Denied:    "the policy hides the row",
 	live.Undecided: "the policy failed: ",
@@ -58,6 +59,9 @@ func (c *explainCmd) Run(ctx context.Context, p *program) error {
 	for _, step := range x.Steps {
 		lines = append(lines, map[bool]string{true: "pass  ", false: "FAIL  "}[step.Holds]+strings.Repeat("  ", step.Depth)+step.Text)
 	}
+	if x.Guard != "" {
+		lines = append(lines, "FAIL  "+x.Guard)
+	}
 	for _, cost := range x.Costs {
 		lines = append(lines, "cost  "+cost)
 	}
@@ -86,6 +90,8 @@ func (c *explainCmd) verdict(x live.Explanation) string {
 		return "allowed by the row guard"
 	case c.Of != "query":
 		return "rejected: " + why
+	case x.Reason == live.Shown && x.Guard != "":
+		return "not shown: the rules allow the row, but the actor cannot subscribe"
 	case x.Reason == live.Shown:
 		return fmt.Sprint("shown as row ", x.Index+1)
 	}

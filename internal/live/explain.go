@@ -21,6 +21,7 @@ type Reason string
 const (
 	Shown     Reason = "shown"
 	NoRow     Reason = "no row"    // the table has no row with the key
+	Computed  Reason = "computed"  // the result's rows are groups or come from SQL, and none has the key
 	Predicate Reason = "predicate" // the row does not match: Steps say why
 	Denied    Reason = "policy"    // the policy hides it
 	Undecided Reason = "failure"   // the policy could not decide
@@ -35,6 +36,8 @@ type Explanation struct {
 	Leaves  []string `json:"leaves,omitempty"` // conditions of the predicate, without values
 	Error   string   `json:"error,omitempty"`  // the error of the policy
 	Version uint64   `json:"version"`          // of the window
+	// Guard says why the actor cannot subscribe, whatever Reason says. The engine leaves it empty.
+	Guard string `json:"guard,omitempty"`
 	// Steps are the tests that decided whether the row matches, through all subqueries.
 	Steps []query.Step `json:"steps,omitempty"`
 	// Costs say why the memory and the work of this result grow with the size of the tenant, if so.
@@ -50,6 +53,7 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 	if d := p.delegation; d != nil && d.denial != nil {
 		return Explanation{Reason: Predicate, Index: -1, Version: en.Version(), Steps: []query.Step{{Text: d.denial.Error()}}}, nil
 	}
+	key = quoteTextKey(q.Table, key)
 	if q.Definition.Derived() {
 		x, err := en.explainDerived(key)
 		x.Steps = append(p.grantSteps(), x.Steps...)
@@ -101,6 +105,16 @@ func (e *Engine) Explain(ctx context.Context, en *Entry, key json.RawMessage) (E
 		x.Reason = Underway
 	}
 	return x, nil
+}
+
+// quoteTextKey makes a string of a key such as 42, if the key's only column has text.
+func quoteTextKey(t *row.Table, key json.RawMessage) json.RawMessage {
+	isText := len(t.Key) == 1 && t.Columns[t.Key[0]].Type.Kind == row.Text
+	if !isText || bytes.HasPrefix(key, []byte(`"`)) || string(key) == "null" {
+		return key
+	}
+	quoted, _ := json.Marshal(string(key)) // A string always encodes.
+	return quoted
 }
 
 // costsOf returns [Explanation.Costs].
@@ -228,7 +242,7 @@ func (en *Entry) explainDerived(key json.RawMessage) (Explanation, error) {
 		}
 	}
 	hint := query.Step{Text: "the database computes this result: explain a row behind it with a query of that row's entity"}
-	return Explanation{Reason: NoRow, Index: -1, Version: en.version, Steps: []query.Step{hint}}, nil
+	return Explanation{Reason: Computed, Index: -1, Version: en.version, Steps: []query.Step{hint}}, nil
 }
 
 // grantSteps names the missing grant for which a plan reads a table as empty, if there is one.

@@ -53,6 +53,22 @@ func foundItem(t *row.Table, keyed row.Row) item {
 	return it
 }
 
+// keysOf returns the primary keys in the results of [foundItem]. The list is never nil.
+func keysOf(items []item) []json.RawMessage {
+	keys := make([]json.RawMessage, len(items))
+	for i, it := range items {
+		parts := make([]json.RawMessage, len(it))
+		for j := range parts {
+			parts[j] = it[foundPrefix+strconv.Itoa(j)]
+		}
+		keys[i] = parts[0]
+		if len(parts) > 1 {
+			keys[i], _ = json.Marshal(parts) // They are valid JSON.
+		}
+	}
+	return keys
+}
+
 // writeMatching does a step with a where.
 func (q *sequence) writeMatching(ctx context.Context, s *step) error {
 	items, err := q.match(ctx, s)
@@ -66,7 +82,7 @@ func (q *sequence) writeMatching(ctx context.Context, s *step) error {
 	if _, err := q.writeEach(ctx, s, items); err != nil {
 		return err
 	}
-	q.add(mutation.Record{Of: s.Entity})
+	q.add(mutation.Record{Of: s.Entity, Matched: keysOf(items)})
 	if s.Name != "" {
 		q.result[s.Name] = counted{len(items)}
 	}

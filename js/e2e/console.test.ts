@@ -167,7 +167,9 @@ describe('the console', { timeout: SLOW }, () => {
     await follow(page, 'Overview')
     await shows(page).toContain('QUERY_WITHOUT_INDEX')
     await inspect(page, 'overview')
-    for (const fix of new Set(await page.locator('pre').allInnerTexts())) sql(fix)
+    const fixes = new Set(await page.locator('pre').allInnerTexts())
+    expect([...fixes].join()).not.toContain('ON "issues"') // The example lacks no index of its own.
+    for (const fix of fixes) sql(fix)
     await shows(page).toMatch(/^Overview(?!.*(Loading|QUERY_WITHOUT_INDEX))/s)
   })
 
@@ -189,7 +191,7 @@ describe('the console', { timeout: SLOW }, () => {
     await shows(page).toContain('TOPIC_FORBIDDEN')
     await inspect(page, 'connections')
     await follow(page, MARKUP)
-    await press(page, 'Disconnect')
+    await press(page, 'Disconnect actor')
     await shows(page).toContain('Not connected')
 
     await follow(page, 'Queries')
@@ -236,6 +238,15 @@ describe('the console', { timeout: SLOW }, () => {
     await press(page, 'Explain')
     await shows(page).toContain('does not match')
     await inspect(page, 'explained')
+    await page.getByLabel('Input').fill('{"id":"4"}')
+    await shows(page).not.toContain('does not match')
+    await page.getByLabel('Primary key').fill('4')
+    await press(page, 'Explain')
+    await shows(page).toContain('The row is in the result')
+    await page.getByLabel('Actor id').fill('{"id":""}')
+    await press(page, 'Explain')
+    await shows(page).toContain('guard rejects this actor')
+    await inspect(page, 'guarded')
 
     await follow(page, 'Mutations')
     await page.getByLabel('Primary key').fill('5')
@@ -245,6 +256,24 @@ describe('the console', { timeout: SLOW }, () => {
     await press(page, 'Find')
     await shows(page).toMatch(/Recently applied.*lead.*createIssue.*issue "4"/s)
     await inspect(page, 'applied')
+  })
+
+  it('lets a client with a fixed token return after its connection is closed', async () => {
+    const client = createClient({
+      url: `${server.url}/v1/socket`,
+      token: sign({ sub: 'fixed' }),
+      transports: ['stream'],
+    })
+    onTestFinished(() => client.close())
+    client.channel('online').on('message', () => {})
+    const statuses: string[] = []
+    client.connection.subscribe(({ status }) => statuses.push(status))
+    const page = await open(`${server.url}/console/#/actors/fixed`)
+    await signIn(page, 'admin')
+    await press(page, 'Close connection')
+    await expect.poll(() => statuses.join(), PATIENT).toMatch(/connected,.*waiting,.*connected$/)
+    await press(page, 'Disconnect actor')
+    await expect.poll(() => statuses.at(-1), PATIENT).toBe('signed-out')
   })
 
   // It waits for a sample, which the node takes every five seconds.

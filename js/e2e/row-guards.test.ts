@@ -54,15 +54,19 @@ it.each([
     await tab.goto(`${fixture.url}/?${mode}&token=${sign({ sub: mode })}`)
     await status(tab).toBe('refused')
   }
+  const isListedAsRejected = async () => JSON.stringify(await backend(`actors/${mode}`)).includes('"rejected":true')
+  expect(await isListedAsRejected()).toBe(true)
   for (const round of [1, 2]) {
     sql(`INSERT INTO members VALUES (7, '${mode}')`)
     for (const tab of tabs) await status(tab).toBe('live')
+    expect(await isListedAsRejected()).toBe(false)
     expect(await backend('channels/project.7')).toMatchObject({ subscribers: connections })
     await backend('channels/project.7/messages', { data: round })
     for (const tab of tabs) await expect.poll(() => tab.evaluate(() => page.received)).toContain(round)
     sql(`DELETE FROM members WHERE user_id = '${mode}'`)
     await backend('channels/project.7/messages', { data: 'secret' })
     for (const tab of tabs) await status(tab).toBe('refused')
+    expect(await isListedAsRejected()).toBe(true)
   }
   for (const tab of tabs) expect(await tab.evaluate(() => page.received)).toEqual([1, 2])
 
@@ -87,4 +91,14 @@ it('the console says which condition rejects a user', async () => {
     await tab.setViewportSize({ width, height: 700 })
     await tab.screenshot({ path: join(images as string, `row-guard-${width}.png`), fullPage: true })
   }
+  await tab.getByLabel('Actor id and claims').fill('{"id":"ann"}')
+  await expect.poll(() => tab.innerText('main')).not.toContain('does not match')
+
+  const user = await browser.newPage()
+  onTestFinished(() => user.close())
+  await user.goto(`${fixture.url}/?token=${sign({ sub: 'eve' })}`)
+  await status(user).toBe('refused')
+  await tab.goto(`${server.url}/console/#/actors/eve`)
+  await expect.poll(() => tab.innerText('main')).toMatch(/project\.7.*rejected, waiting for access/s)
+  if (images) await tab.screenshot({ path: join(images, 'rejected-channel.png'), fullPage: true })
 })

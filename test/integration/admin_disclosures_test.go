@@ -43,6 +43,13 @@ func openDeals(t *testing.T, db *app.Database) (*server, *goclient.Client) {
 		func(n *tidewire.Node) error {
 			rename := &tidewire.Write{Entity: "deal", Update: map[string]any{"title": "$title"}}
 			return n.Mutation(tidewire.Mutation{Name: "rename", Guard: tidewire.Authenticated, Write: rename})
+		},
+		func(n *tidewire.Node) error {
+			rename := &tidewire.Write{Entity: "deal", Where: "account = $account", Update: map[string]any{"title": "$title"}}
+			return n.Mutation(tidewire.Mutation{Name: "renameAll", Guard: tidewire.Authenticated, Write: rename})
+		},
+		func(n *tidewire.Node) error {
+			return n.Query(tidewire.Query{Definition: query.Definition{Name: "all"}, Entity: "deal", Guard: tidewire.Authenticated})
 		})
 	follow := func(user, input string) *goclient.Client {
 		c := app.Connect(t, goclient.Options{URL: s.http.URL, Header: http.Header{"User": {user}}})
@@ -93,6 +100,71 @@ func TestAdminAPIShowsWhatExplainNeeds(t *testing.T) {
 		params := url.Values{"actor": {sub.AsActor}, "input": {sub.ShownInput}, "row": {key}}
 		if _, body := s.call("GET", "/v1/queries/deals/explain?"+params.Encode(), "read", ""); !strings.Contains(body, want) {
 			t.Errorf("deal %s: %s, want %s", key, body, want)
+		}
+	}
+}
+
+// The keys of rows and of groups are texts that look like JSON, and the guards need a user.
+func TestExplainReportsGuardsAndReadsTextKeys(t *testing.T) {
+	t.Parallel()
+	db := app.NewDatabase(t, app.SQLite)
+	db.Exec(`CREATE TABLE codes (id text PRIMARY KEY, kind text); INSERT INTO codes VALUES ('42', '7'), ('true', '7')`)
+	s := start(t, tidewire.Options{Database: db.Open(app.OpenOptions{}), Backend: operatorKeys},
+		func(n *tidewire.Node) error {
+			return n.Entity(tidewire.Entity{Name: "code", From: "codes", Visible: "TRUE"})
+		},
+		func(n *tidewire.Node) error {
+			return n.Query(tidewire.Query{Definition: query.Definition{Name: "codes"}, Entity: "code", Guard: tidewire.Authenticated})
+		},
+		func(n *tidewire.Node) error {
+			def := query.Definition{Name: "kinds", Group: []string{"kind"}, Values: map[string]string{"n": "count(*)"}}
+			return n.Query(tidewire.Query{Definition: def, Entity: "code", Guard: tidewire.Authenticated})
+		})
+	for _, c := range []struct{ query, actor, key, reason, guard string }{
+		{"codes", "ann", `42`, "shown", ""},
+		{"codes", "ann", `"42"`, "shown", ""},
+		{"codes", "ann", `true`, "shown", ""},
+		{"codes", "ann", `43`, "no row", ""},
+		{"codes", "", `42`, "shown", "the query's guard rejects this actor"},
+		{"kinds", "ann", `7`, "shown", ""},
+		{"kinds", "ann", `42`, "computed", ""},
+	} {
+		params := url.Values{"actor": {`{"id":"` + c.actor + `"}`}, "row": {c.key}}
+		_, body := s.call("GET", "/v1/queries/"+c.query+"/explain?"+params.Encode(), "read", "")
+		var got struct{ Reason, Guard string }
+		if err := json.Unmarshal([]byte(body), &got); err != nil || got.Reason != c.reason || got.Guard != c.guard {
+			t.Errorf("%+v: got %s", c, body)
+		}
+	}
+}
+
+// A where that matches more rows than a write names may have changed any row of its entity.
+func TestAdminAPIListsWritesWithAWhere(t *testing.T) {
+	t.Parallel()
+	db := app.NewDatabase(t, app.SQLite)
+	s, ann := openDeals(t, db)
+	db.Exec(`WITH RECURSIVE n (i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 200)
+		INSERT INTO deals SELECT i, 9, 'open', 'eu', 'many' FROM n`)
+	for _, account := range []int{2, 9} {
+		answer, err := ann.Mutate(t.Context(), "renameAll", map[string]any{"account": account, "title": "new"}, goclient.MutateOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text, _ := json.Marshal(answer); strings.Contains(string(text), "150") {
+			t.Errorf("the response %s has the keys of the rows", text)
+		}
+	}
+	for filter, want := range map[string]string{
+		"entity=deal&row=3":   "[[{deal }] [{deal 3}]]",
+		"entity=deal&row=150": "[[{deal 150}]]",
+		"entity=deal&row=200": "[[{deal }]]",
+	} {
+		var got [][]admin.WrittenRow
+		for _, w := range adminList[admin.Write](s, "GET", "/v1/writes?"+filter).Items {
+			got = append(got, w.Rows)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("/v1/writes?%s = %v, want %s", filter, got, want)
 		}
 	}
 }

@@ -72,7 +72,7 @@ func TestAdminAPICoversTheCluster(t *testing.T) {
 		t.Fatalf("trace = %+v, want hello, welcome, subscribe and subscribed", trace)
 	}
 	adminList[admin.Connection](near, "DELETE", "/v1/connections/"+trace[0].Connection)
-	far.wantClose(1008)
+	far.wantClose(1012)
 
 	nodes[1].deaf.Store(true)
 	for path, want := range map[string]string{"channels": `"subscribers":1`, "nodes": `"reachable":false`, "findings": "NODE_UNREACHABLE"} {

@@ -20,7 +20,8 @@ type Write struct {
 	Omitted int
 }
 
-// Row names a row by its entity and its primary key as JSON.
+// Row names a row by its entity and its primary key as JSON. An empty key stands for rows of the
+// entity whose keys were not recorded.
 type Row struct{ Entity, Key string }
 
 // Applied remembers a write, and forgets the oldest beyond 1,000. The tracker may be nil.

@@ -105,7 +105,9 @@ func (a *API) listWrites(r *http.Request) (any, error) {
 	for _, applied := range slices.Backward(a.Activity.Writes()) {
 		w := Write{Time: applied.Time.UTC(), Node: a.node(), Actor: applied.Actor, Mutation: applied.Name, Omitted: applied.Omitted}
 		for _, row := range applied.Rows {
-			if (entity == "" || entity == row.Entity) && (key == "" || key == bareKey(row.Key)) {
+			// Rows without a key come after the others, and may include the one that is sought.
+			mayBeSought := row.Key == "" && w.Rows == nil
+			if (entity == "" || entity == row.Entity) && (key == "" || key == bareKey(row.Key) || mayBeSought) {
 				w.Rows = append(w.Rows, WrittenRow(row))
 			}
 		}

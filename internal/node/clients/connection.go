@@ -49,6 +49,8 @@ type Subscription struct {
 	Missed   uint64 `json:"missed"`
 	// Behind says that the subscription is catching up from a log.
 	Behind bool `json:"behind"`
+	// Rejected says that a row guard has rejected it. It gets nothing, and waits for access.
+	Rejected bool `json:"rejected,omitempty"`
 	// Input is that of a query, as JSON. Not every role may see it.
 	Input string `json:"-"`
 }

@@ -145,7 +145,7 @@ func (k *socket) describe(subscriptions int) clients.Connection {
 	slices.SortFunc(members, func(a, b *member) int { return strings.Compare(a.name, b.name) })
 	c := clients.Connection{
 		Serial: k.conn.ID(), Protocol: "y-websocket", Since: k.since, SubscriptionCount: len(members),
-		Close: func() { k.expel(closeDisconnected, "disconnected") },
+		Close: func() { k.close(closeRestart, "closed by an operator") },
 	}
 	if k.isHocuspocus() {
 		c.Protocol = "hocuspocus"

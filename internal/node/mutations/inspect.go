@@ -3,6 +3,7 @@ package mutations
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/activity"
@@ -53,10 +54,21 @@ func (ms *Mutations) observed(ctx context.Context, actor access.Actor, c *mutati
 
 // appliedOf keeps the keys of a write's rows, and none of their values.
 func appliedOf(actor access.Actor, name string, records []mutation.Record) activity.Write {
-	kept := records[:min(len(records), activity.MaxRows)]
-	w := activity.Write{Time: time.Now(), Actor: activity.Clip(actor.ID), Name: name, Omitted: len(records) - len(kept)}
-	for _, r := range kept {
-		w.Rows = append(w.Rows, activity.Row{Entity: r.Of, Key: activity.Clip(string(r.ID))})
+	w := activity.Write{Time: time.Now(), Actor: activity.Clip(actor.ID), Name: name}
+	for _, r := range records {
+		keys := r.Matched
+		if keys == nil {
+			keys = []json.RawMessage{r.ID}
+		}
+		kept := keys[:min(len(keys), max(0, activity.MaxRows-len(w.Rows)))]
+		for _, key := range kept {
+			w.Rows = append(w.Rows, activity.Row{Entity: r.Of, Key: activity.Clip(string(key))})
+		}
+		w.Omitted += len(keys) - len(kept)
+		others := activity.Row{Entity: r.Of}
+		if len(kept) < len(keys) && !slices.Contains(w.Rows, others) {
+			w.Rows = append(w.Rows, others)
+		}
 	}
 	return w
 }

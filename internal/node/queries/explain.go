@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/wire"
@@ -17,8 +19,9 @@ func (qs *Queries) Compiled(ctx context.Context, name string) (*query.Query, err
 	return qs.engine.Compiled(ctx, name)
 }
 
-// Explain says why a result shows the row with a key, or does not. It asks no guard, and its answer
-// has values that the actor may not see. The actor is given as for [Queries.Result].
+// Explain says why a result shows the row with a key, or does not. It reports the guard's verdict
+// apart from the rules', and has values that the actor may not see. The actor is given as for
+// [Queries.Result].
 func (qs *Queries) Explain(ctx context.Context, name string, input, actor, key json.RawMessage) (x live.Explanation, err error) {
 	e, err := qs.acquireAs(ctx, name, input, actor)
 	if err != nil {
@@ -30,6 +33,16 @@ func (qs *Queries) Explain(ctx context.Context, name string, input, actor, key j
 	}
 	if err != nil {
 		return x, qs.explain(name, err)
+	}
+	user, err := actorjson.Parse(actor)
+	if err != nil {
+		return x, err
+	}
+	switch err := qs.allow(ctx, user, name, input); {
+	case access.Denied(err):
+		x.Guard = "the query's guard rejects this actor"
+	case err != nil:
+		x.Guard = "the query's guard has not decided: " + wire.AsError(err).Message
 	}
 	return x, nil
 }

@@ -74,7 +74,7 @@ func (h *Holder) Describe(s *Session, subscriptions int) clients.Connection {
 	conn, actor := s.Conn(), s.Actor()
 	c := clients.Connection{
 		Serial: conn.ID(), Actor: actor, Backend: access.Trusted(actor), Protocol: h.ProtocolOf(conn),
-		Since: s.Since(), Close: s.Disconnect,
+		Since: s.Since(), Close: s.interrupt,
 	}
 	c.Session, _ = s.Identity()
 	_, c.QueuedBytes = conn.Buffered()
@@ -82,6 +82,7 @@ func (h *Holder) Describe(s *Session, subscriptions int) clients.Connection {
 	c.SubscriptionCount = total
 	for _, d := range described {
 		one := clients.Subscription{Channel: d.Channel, Query: d.Query, Input: d.Input, Queued: d.Queued, Missed: d.Missed, Behind: d.Behind}
+		one.Rejected = d.Rejected
 		if name, isStream := strings.CutPrefix(d.Channel, wire.StreamPrefix); isStream {
 			one.Channel = ""
 			one.Stream = name

@@ -42,6 +42,9 @@ func (s *Session) Since() time.Time { return time.Unix(int64(s.since), 0).UTC() 
 // Disconnect is [Server.Disconnect] for one connection.
 func (s *Session) Disconnect() { s.banish("disconnected") }
 
+// interrupt closes the connection with a code after which the client returns with the same token.
+func (s *Session) interrupt() { s.close(1012, "closed by an operator") }
+
 // subscriptionStats describes a subscription to a channel or a live query.
 type subscriptionStats struct {
 	Channel string `json:"channel,omitempty"`
@@ -50,6 +53,8 @@ type subscriptionStats struct {
 	Queued  int    `json:"queued"`
 	Missed  uint64 `json:"missed"`
 	Behind  bool   `json:"behind"` // it is catching up from a log
+	// Rejected says that it is in standby.
+	Rejected bool `json:"rejected,omitempty"`
 }
 
 // Subscriptions describes up to limit subscriptions, and returns how many there are.
@@ -60,6 +65,9 @@ func (s *Session) Subscriptions(limit int) (list []subscriptionStats, total int)
 		queued, missed := s.conn.Backlog(channel)
 		position, _ := s.conn.Position(channel)
 		stats := subscriptionStats{Channel: c.Channel, Query: c.Query, Queued: queued, Missed: missed, Behind: position.Behind}
+		s.mu.Lock()
+		stats.Rejected = p.standby
+		s.mu.Unlock()
 		if !p.channel {
 			_, stats.Input, _ = strings.Cut(p.key, "\x00")
 		}

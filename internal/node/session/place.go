@@ -31,6 +31,7 @@ type place struct {
 	failures uint8 // rechecks in a row in which the guard did not decide
 	retrying bool  // a timer will start the next one
 	spare    bool  // only while the session has it
+	standby  bool  // the client was rejected, and has not been admitted since
 
 	grace clients.Grace // of its guard
 }
@@ -123,11 +124,20 @@ func (s *Session) subscribe(c wire.Command) error {
 		return err
 	}
 	if repeated {
-		return s.queue(p.sub.Lane(), c, p.sub.Repeat)
+		return s.queue(p.sub.Lane(), c, func(c wire.Command) error {
+			s.setStandby(p, false)
+			err := p.sub.Repeat(c)
+			if isStandby(err) {
+				s.setStandby(p, true)
+			}
+			return err
+		})
 	}
 	err = s.queue(p.sub.Lane(), c, func(c wire.Command) error {
 		err := p.sub.Begin(c)
-		if err != nil && !isStandby(err) {
+		if isStandby(err) {
+			s.setStandby(p, true)
+		} else if err != nil {
 			s.drop(p)
 		}
 		return err
@@ -236,6 +246,7 @@ func (s *Session) End(sub source.Subscription, why error) {
 	if p == nil || !standby && !s.drop(p) {
 		return
 	}
+	s.setStandby(p, standby)
 	e := wire.AsError(why)
 	s.server.observer.Rejected(s, p.command(), e)
 	s.say(wire.Reply{
@@ -255,6 +266,12 @@ func (s *Session) Finish(sub source.Subscription, last dialect.Said) {
 func isStandby(err error) bool {
 	_, standby := errors.AsType[*rejection.Standby](err)
 	return standby
+}
+
+func (s *Session) setStandby(p *place, standby bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.standby = standby
 }
 
 // recheckAll asks the guards of all subscriptions again, each in its lane. Each channel that it

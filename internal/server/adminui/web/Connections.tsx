@@ -31,6 +31,7 @@ function State({ of }: { of: Connection }) {
 }
 
 function SubscriptionState({ of }: { of: Subscription }) {
+  if (of.rejected) return <Badge tone="critical">rejected, waiting for access</Badge>
   if (of.missingClaims) return <Badge tone="warning">missing claim: {of.missingClaims.join(', ')}</Badge>
   return of.behind ? <Badge tone="warning">catching up</Badge> : '–'
 }
@@ -135,9 +136,9 @@ export function Connections() {
 function Details({ of: c }: { of: Connection }) {
   const close = useContext(Role) === 'admin' && !c.closed && (
     <Action
-      label="Disconnect"
+      label="Close connection"
       question="Close this connection? The client may reconnect."
-      done="Disconnect requested."
+      done="Closed."
       run={() => call(url`connections/${c.id}`, { method: 'DELETE' })}
     />
   )
@@ -174,8 +175,17 @@ function Details({ of: c }: { of: Connection }) {
 
 export function ClientDetail({ kind, name }: { kind: 'actor' | 'connection'; name: string }) {
   const list = usePoll<List<Connection>>(url`${kind}s/${name}`)
+  const isAdmin = useContext(Role) === 'admin'
   return (
     <>
+      {kind === 'actor' && isAdmin && (
+        <Action
+          label="Disconnect actor"
+          question="Close all connections of this actor? A client that cannot get a new token stays signed out."
+          done="Disconnected."
+          run={() => call(url`actors/${name}/disconnect`, { method: 'POST' })}
+        />
+      )}
       <Loaded list={list} empty="Not connected.">
         {(items) => items.map((c) => <Details key={c.id} of={c} />)}
       </Loaded>

@@ -5,6 +5,7 @@ import type { Explanation } from './types.js'
 export const ROW_REASONS: Record<string, string> = {
   shown: 'The row is in the result.',
   'no row': 'No row has this key.',
+  computed: 'No row of the result has this key. Its rows are groups, or come from SQL.',
   predicate: 'The row does not match the conditions.',
   policy: 'The policy hides the row.',
   failure: 'The policy could not be evaluated.',
@@ -23,7 +24,12 @@ export function Explained({
   return (
     <>
       <Alert text={error} />
-      {data && (
+      {data?.guard && (
+        <output>
+          <b>The actor gets no rows: {data.guard}.</b> If the guard reads claims, add them above.
+        </output>
+      )}
+      {data && !(data.guard && data.reason === 'shown') && (
         <output>
           <b>{reasons[data.reason] ?? data.reason}</b> {data.error}
         </output>

@@ -51,6 +51,7 @@ function Explain({ query, given }: { query: Query; given: URLSearchParams }) {
       <Card title="Explain a row">
         <form
           className="row fields"
+          onChange={() => setResult({})}
           onSubmit={(event) => {
             event.preventDefault()
             call<Explanation>(path('explain') + url`&row=${row}`).then(

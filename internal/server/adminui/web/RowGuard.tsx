@@ -19,6 +19,7 @@ export function RowGuard({ channel }: { channel: string }) {
     <Card title="Explain the row guard">
       <form
         className="row fields"
+        onChange={() => setResult({})}
         onSubmit={(event) => {
           event.preventDefault()
           call<Explanation>(url`row-guards/channel/${channel}?actor=${actor}&action=${action}`).then(

@@ -7,8 +7,10 @@ const SHOWN_ROWS = 5
 
 function Rows({ of: { rows = [], omitted = 0 } }: { of: Write }) {
   if (rows.length === 0) return <span className="muted">not known</span>
-  const names = rows.slice(0, SHOWN_ROWS).map((row) => `${row.entity} ${row.key}`)
-  const others = rows.length - names.length + omitted
+  const known = rows.filter((row) => row.key)
+  if (known.length === 0) return <span className="warning">may have changed any {rows[0]?.entity}</span>
+  const names = known.slice(0, SHOWN_ROWS).map((row) => `${row.entity} ${row.key}`)
+  const others = known.length - names.length + omitted
   return <code>{names.join(', ') + (others ? ` and ${number(others)} more` : '')}</code>
 }
 

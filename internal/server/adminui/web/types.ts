@@ -44,6 +44,7 @@ export interface Subscription {
   queued: number
   missed: number
   behind: boolean
+  rejected?: true
   missingClaims?: string[]
   input?: string
   asActor?: string
@@ -122,6 +123,7 @@ export interface Write {
 export interface Explanation {
   reason: string
   error?: string
+  guard?: string
   steps?: { depth: number; holds: boolean; text: string }[]
 }
 

@@ -91,8 +91,9 @@ export class Attempts {
     const shown = list._rows.some((row) => list._key.every((column, i) => String(row[column]) === parts[i]))
     const explanation = await this.#explainer._row(ref, key)
     const { reason, steps } = explanation
-    // A result that the database computes has no rows beside those that it shows, and says so.
-    const excluded = reason === 'predicate' || reason === 'policy' || (reason === 'no row' && !!steps)
+    // A result that the database computes has no rows beside those that it shows, and a missing
+    // grant makes a table look empty.
+    const excluded = ['predicate', 'policy', 'computed'].includes(reason) || (reason === 'no row' && !!steps)
     const verdict = excluded ? 'denied' : 'failed'
     return { _verdict: shown ? 'allowed' : verdict, _action: action, _explain: saying(...linesOf(explanation)) }
   }
