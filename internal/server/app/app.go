@@ -75,6 +75,8 @@ func New(o Options) (*Caller, error) {
 	if err != nil || base.Scheme != "https" && base.Scheme != "http" || base.Host == "" {
 		return refuse("app.url is not the address of a backend: want https://…")
 	}
+	// "${APP_URL}/tidewire" has two slashes if the variable ends in one, and matches no route.
+	base.Path = strings.ReplaceAll(base.Path, "//", "/")
 	var secrets [][]byte
 	for i, s := range []struct{ key, text string }{{"app.secret", o.Secret}, {"app.previous_secret", o.PreviousSecret}} {
 		if i > 0 && s.text == "" {

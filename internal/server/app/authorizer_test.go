@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -180,4 +181,40 @@ func FuzzAnswer(f *testing.F) {
 			t.Errorf("%s admits nobody in particular", raw)
 		}
 	})
+}
+
+func TestADoubledSlashInTheURLReachesTheRoute(t *testing.T) {
+	t.Parallel()
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST /tidewire", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"answers":[]}`)
+	})
+	server := httptest.NewServer(mux)
+	defer server.Close()
+	z, err := NewAuthorizer(Options{URL: server.URL + "//tidewire", Secret: "secret-0123456789"}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer z.Close()
+	if _, err := z.Check(t.Context(), false); err != nil {
+		t.Errorf("Check = %v, want nil", err)
+	}
+}
+
+func TestAFailedQuestionNamesTheSettingToCheck(t *testing.T) {
+	t.Parallel()
+	for status, want := range map[int]string{401: "app.secret", 404: "app.url", 405: "app.url", 301: "app.url", 500: "status 500"} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+		t.Cleanup(server.Close)
+		var log strings.Builder
+		z, err := NewAuthorizer(Options{URL: server.URL, Secret: "secret-0123456789"}, slog.New(slog.NewTextHandler(&log, nil)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = subscribe(z, "a")
+		z.Close()
+		if err == nil || !strings.Contains(log.String(), want) {
+			t.Errorf("status %d: got %v and the log %q, want an error and %q", status, err, log.String(), want)
+		}
+	}
 }

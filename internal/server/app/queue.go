@@ -173,7 +173,7 @@ func (q *queue) send(batch []*pending) (answers map[string]json.RawMessage, err 
 	case len(batch) == 1 && status == http.StatusRequestEntityTooLarge:
 		err = errTooLarge
 	case status/100 != 2:
-		err = fmt.Errorf("status %d", status)
+		err = statusError(status)
 	default:
 		answers, err = splitAnswers(body)
 	}
@@ -181,6 +181,18 @@ func (q *queue) send(batch []*pending) (answers map[string]json.RawMessage, err 
 		return nil, &responseError{err}
 	}
 	return answers, nil
+}
+
+// statusError describes a failed response, and names the setting that usually causes it.
+func statusError(status int) error {
+	switch {
+	case status == http.StatusUnauthorized:
+		return fmt.Errorf("status %d; check that the application has the same secret as app.secret or app.secret_env", status)
+	case status/100 == 3, status == http.StatusNotFound, status == http.StatusMethodNotAllowed:
+		return fmt.Errorf("status %d; check that app.url is the address of the application's route for Tidewire", status)
+	default:
+		return fmt.Errorf("status %d", status)
+	}
 }
 
 // splitAnswers returns the answers by ID, still encoded, so that a malformed one fails alone.
