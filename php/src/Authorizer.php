@@ -3,6 +3,7 @@
 namespace Tidewire;
 
 use Illuminate\Auth\Access\AuthorizationException;
+use Illuminate\Contracts\Auth\Authenticatable;
 use Illuminate\Database\Eloquent\ModelNotFoundException;
 use Illuminate\Http\Request;
 use Illuminate\Support\Facades\{Auth, Broadcast};
@@ -11,17 +12,19 @@ use Symfony\Component\HttpKernel\Exception\HttpException;
 /** The signed route, at which Tidewire asks who has a session and who may use a channel. */
 class Authorizer
 {
+    private const MIN_KEY_BYTES = 16;
+    private const MAX_AGE_SECONDS = 300;
+
     public function __invoke(Request $request): array
     {
         abort_unless($this->isSigned($request), 401, 'The signature does not match TIDEWIRE_SECRET.');
         Auth::shouldUse(config('tidewire.guard', 'web'));
-        $answer = fn ($question) => ['id' => $question['id']] + match ($question['type']) {
-            'connect' => $this->connect($request),
-            'subscribe' => $this->subscribe($question['channel'], $question['actor']['id'] ?? null),
-            default => ['refuse' => 'UNSUPPORTED'],
-        };
+        $answers = [];
+        foreach (json_decode($request->getContent(), true)['ask'] as $question) {
+            $answers[] = ['id' => $question['id']] + $this->answer($request, $question);
+        }
 
-        return ['answers' => array_map($answer, json_decode($request->getContent(), true)['ask'])];
+        return ['answers' => $answers];
     }
 
     private function isSigned(Request $request): bool
@@ -29,10 +32,23 @@ class Authorizer
         $secret = (string) config('tidewire.secret');
         $key = str_starts_with($secret, 'whsec_') ? base64_decode(substr($secret, 6)) : $secret;
         $time = $request->header('Webhook-Timestamp');
-        $expected = 'v1,'.base64_encode(hash_hmac('sha256', $request->header('Webhook-Id').".$time.".$request->getContent(), $key, true));
-        $matches = array_filter(explode(' ', $request->header('Webhook-Signature', '')), fn ($one) => hash_equals($expected, $one));
+        if (strlen($key) < self::MIN_KEY_BYTES || abs(time() - (int) $time) > self::MAX_AGE_SECONDS) {
+            return false;
+        }
+        $signed = implode('.', [$request->header('Webhook-Id'), $time, $request->getContent()]);
+        $expected = 'v1,'.base64_encode(hash_hmac('sha256', $signed, $key, true));
+        $signatures = explode(' ', $request->header('Webhook-Signature', ''));
 
-        return strlen($key) >= 16 && abs(time() - (int) $time) <= 300 && $matches;
+        return collect($signatures)->contains(fn (string $signature) => hash_equals($expected, $signature));
+    }
+
+    private function answer(Request $request, array $question): array
+    {
+        return match ($question['type']) {
+            'connect' => $this->connect($request),
+            'subscribe' => $this->subscribe($question['channel'], $question['actor']['id'] ?? null),
+            default => ['refuse' => 'UNSUPPORTED'],
+        };
     }
 
     /**
@@ -45,34 +61,64 @@ class Authorizer
             return ['refuse' => 'SESSION_DRIVER_IS_COOKIE'];
         }
         $id = $request->session()->get(Auth::guard()->getName());
-        $user = $id === null ? null : Auth::getProvider()->retrieveById($id);
-        // logoutOtherDevices leaves the other sessions stored, with an outdated hash of the password.
-        $stored = $request->session()->get('password_hash_'.Auth::getDefaultDriver());
-        $hash = (string) $user?->getAuthPassword();
-        $current = method_exists(Auth::guard(), 'hashPasswordForCookie') ? [$hash, Auth::hashPasswordForCookie($hash)] : [$hash];
+        $user = $this->findUser($id);
+        if (! $user || $this->hasOutdatedPassword($request, $user)) {
+            return ['refuse' => 'UNAUTHENTICATED'];
+        }
 
-        return $user && (! $stored || in_array($stored, $current, true)) ? ['actor' => ['id' => (string) $id]] : ['refuse' => 'UNAUTHENTICATED'];
+        return ['actor' => ['id' => (string) $id]];
+    }
+
+    /** Recognizes the sessions that logoutOtherDevices has ended, which stay stored with the old hash. */
+    private function hasOutdatedPassword(Request $request, Authenticatable $user): bool
+    {
+        $stored = $request->session()->get('password_hash_'.Auth::getDefaultDriver());
+        $hash = (string) $user->getAuthPassword();
+        $current = [$hash];
+        if (method_exists(Auth::guard(), 'hashPasswordForCookie')) {
+            $current[] = Auth::hashPasswordForCookie($hash);
+        }
+
+        return $stored && ! in_array($stored, $current, true);
     }
 
     private function subscribe(string $channel, ?string $id): array
     {
-        if (! preg_match('/^(private|presence)-/', $channel, $kind)) {
+        $isPresence = str_starts_with($channel, 'presence-');
+        if (! $isPresence && ! str_starts_with($channel, 'private-')) {
             return ['allow' => ['subscribe'], 'for' => '10m'];
         }
         Auth::forgetGuards(); // One request asks about several users.
-        $user = $id === null ? null : Auth::getProvider()->retrieveById($id);
+        $user = $this->findUser($id);
         if (! $user) {
             return ['refuse' => 'UNAUTHENTICATED'];
         }
-        Auth::setUser($user);
-        $request = Request::create('/', 'POST', ['channel_name' => $channel])->setUserResolver(Auth::userResolver());
         try {
-            $result = Broadcast::driver('tidewire')->auth($request);
+            $result = $this->runChannelCallback($channel, $user);
         } catch (HttpException|AuthorizationException|ModelNotFoundException) {
             return ['refuse' => 'FORBIDDEN'];
         }
-        $presence = $kind[1] === 'presence' ? ['allow' => ['subscribe', 'publish', 'presence'], 'presenceData' => $result] : [];
+        $answer = ['allow' => ['subscribe', 'publish'], 'for' => '10s']; // The cache serves whispers.
+        if ($isPresence) {
+            $answer['allow'][] = 'presence';
+            $answer['presenceData'] = $result;
+        }
 
-        return $presence + ['allow' => ['subscribe', 'publish'], 'for' => '10s']; // The cache serves whispers.
+        return $answer;
+    }
+
+    /** Returns what routes/channels.php answers for a user, or throws if it refuses. */
+    private function runChannelCallback(string $channel, Authenticatable $user): mixed
+    {
+        Auth::setUser($user);
+        $request = Request::create('/', 'POST', ['channel_name' => $channel]);
+        $request->setUserResolver(Auth::userResolver());
+
+        return Broadcast::driver('tidewire')->auth($request);
+    }
+
+    private function findUser(mixed $id): ?Authenticatable
+    {
+        return $id === null ? null : Auth::getProvider()->retrieveById($id);
     }
 }

@@ -3,13 +3,15 @@
 namespace Tidewire;
 
 use Illuminate\Broadcasting\Broadcasters\UsePusherChannelConventions;
+use Illuminate\Support\Arr;
 
+/** The broadcasting driver. Its untyped parameters are those of Laravel's interface. */
 class Broadcaster extends \Illuminate\Broadcasting\Broadcasters\Broadcaster
 {
     use UsePusherChannelConventions;
 
     /** Returns the result of the callback in routes/channels.php, or throws. */
-    public function auth($request)
+    public function auth($request): mixed
     {
         $name = $this->normalizeChannelName((string) $request->channel_name);
         abort_unless((bool) $this->retrieveUser($request, $name), 403);
@@ -17,17 +19,24 @@ class Broadcaster extends \Illuminate\Broadcasting\Broadcasters\Broadcaster
         return $this->verifyUserCanAccessChannel($request, $name);
     }
 
-    public function validAuthenticationResponse($request, $result)
+    public function validAuthenticationResponse($request, $result): mixed
     {
         return $result;
     }
 
-    public function broadcast(array $channels, $event, array $payload = [])
+    public function broadcast(array $channels, $event, array $payload = []): void
     {
-        $data = ['event' => $event, 'data' => array_diff_key($payload, ['socket' => 0]), 'socket' => $payload['socket'] ?? null];
-        $messages = array_map(fn ($name) => ['channel' => $name, 'data' => $data], array_values($this->formatChannels($channels)));
+        $data = ['event' => $event, 'data' => Arr::except($payload, 'socket'), 'socket' => $payload['socket'] ?? null];
+        $messages = [];
+        foreach ($this->formatChannels($channels) as $name) {
+            $messages[] = ['channel' => $name, 'data' => $data];
+        }
         $publish = fn () => Tidewire::post('messages', json_encode(['messages' => $messages], JSON_THROW_ON_ERROR));
         // A failure is only reported during a request. A queue's job fails, and can be retried.
-        Trace::current() ? rescue($publish) : $publish();
+        if (Trace::current()) {
+            rescue($publish);
+        } else {
+            $publish();
+        }
     }
 }

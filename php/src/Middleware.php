@@ -2,43 +2,75 @@
 
 namespace Tidewire;
 
+use Closure;
+use Illuminate\Http\Request;
+use Symfony\Component\HttpFoundation\Response;
+
 /** The outermost middleware. It traces a request, and gives its response a ticket on demand. */
 class Middleware
 {
-    public function handle($request, $next)
+    public function handle(Request $request, Closure $next): Response
     {
         if (Trace::current()) { // An internal request belongs to the one that makes it.
             return $next($request);
         }
-        $trace = app()->instance(Trace::class, new Trace);
+        $trace = new Trace;
+        app()->instance(Trace::class, $trace);
         try {
             $response = $next($request);
         } finally {
             app()->forgetInstance(Trace::class);
-            $trace->afterwards->each(fn ($call) => $call());
+            foreach ($trace->afterwards as $call) {
+                $call();
+            }
         }
-        if ($response->getContent() === false) { // A stream runs its statements later.
-            return $response;
+        $isStream = $response->getContent() === false; // A stream runs its statements later.
+        if (! $isStream) {
+            $this->addTicket($request, $response, $trace);
         }
+
+        return $response;
+    }
+
+    private function addTicket(Request $request, Response $response, Trace $trace): void
+    {
         // The ticket of a rejected request would show when a forbidden row changes.
         $isAccepted = $response->isSuccessful() || $response->getStatusCode() === 304;
         $isRead = $isAccepted && $request->isMethod('GET');
         $isLive = $isRead && $request->hasHeader('Tidewire-Live');
         $isInBody = str_contains($response->getContent(), $trace->placeholder);
-        $ticket = $isAccepted && ($isLive || $isInBody) ? $trace->ticket() : '';
+        $ticket = '';
+        if ($isAccepted && ($isLive || $isInBody)) {
+            $ticket = $trace->ticket();
+        }
         if ($isInBody) {
-            // Laravel's setContent would forget the view, from which an application's tests read.
-            (fn () => $this->content = str_replace($trace->placeholder, $ticket, $this->content))->call($response);
-            $response->headers->remove('Content-Length');
+            $this->replaceInBody($response, $trace->placeholder, $ticket);
         }
         if ($isLive) {
-            // A cache would answer a refetch with the old rows. A CDN prefers its own headers.
-            $response->headers->add(['Tidewire-Ticket' => $ticket, 'Cache-Control' => 'no-store']);
-            array_map([$response->headers, 'remove'], preg_grep('/cdn-cache-control$|^surrogate-control$/', $response->headers->keys()));
+            $response->headers->set('Tidewire-Ticket', $ticket);
+            $this->forbidCaching($response);
         } elseif ($isRead) {
             $response->setVary('Tidewire-Live', replace: false);
         }
+    }
 
-        return $response;
+    private function replaceInBody(Response $response, string $placeholder, string $ticket): void
+    {
+        $content = str_replace($placeholder, $ticket, $response->getContent());
+        // Laravel's setContent would forget the view, from which an application's tests read.
+        $setContent = function () use ($content): void {
+            $this->content = $content;
+        };
+        $setContent->call($response);
+        $response->headers->remove('Content-Length');
+    }
+
+    /** Keeps caches from answering a refetch with the old rows. A CDN prefers its own headers. */
+    private function forbidCaching(Response $response): void
+    {
+        $response->headers->set('Cache-Control', 'no-store');
+        foreach (preg_grep('/cdn-cache-control$|^surrogate-control$/', $response->headers->keys()) as $name) {
+            $response->headers->remove($name);
+        }
     }
 }

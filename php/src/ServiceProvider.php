@@ -15,18 +15,32 @@ class ServiceProvider extends \Illuminate\Support\ServiceProvider
     public function register(): void
     {
         // After config:cache, env returns nothing, and the cached settings take precedence.
-        $settings = ['url' => env('TIDEWIRE_URL', 'http://127.0.0.1:8080'), 'key' => env('TIDEWIRE_KEY'), 'secret' => env('TIDEWIRE_SECRET')];
-        config(['tidewire' => config('tidewire', []) + $settings, 'broadcasting.connections.tidewire.driver' => 'tidewire']);
-        $this->callAfterResolving(BroadcastManager::class, fn ($drivers) => $drivers->extend('tidewire', fn () => new Broadcaster));
+        $defaults = [
+            'url' => env('TIDEWIRE_URL', 'http://127.0.0.1:8080'),
+            'key' => env('TIDEWIRE_KEY'),
+            'secret' => env('TIDEWIRE_SECRET'),
+        ];
+        config(['tidewire' => config('tidewire', []) + $defaults]);
+        config(['broadcasting.connections.tidewire.driver' => 'tidewire']);
+        $this->callAfterResolving(BroadcastManager::class, function (BroadcastManager $drivers): void {
+            $drivers->extend('tidewire', fn () => new Broadcaster);
+        });
         $this->app->singleton(StartSession::class, fn ($app) => new Sessions($app['session'], fn () => app('cache')));
     }
 
     public function boot(): void
     {
-        $this->callAfterResolving(Kernel::class, fn ($kernel) => $kernel->prependMiddleware(Middleware::class));
-        Event::listen(QueryExecuted::class, fn ($query) => Trace::current()?->record($query));
+        $this->callAfterResolving(Kernel::class, fn (Kernel $kernel) => $kernel->prependMiddleware(Middleware::class));
+        Event::listen(QueryExecuted::class, fn (QueryExecuted $query) => Trace::current()?->record($query));
         $logouts = [Logout::class, CurrentDeviceLogout::class, OtherDeviceLogout::class];
-        Event::listen($logouts, fn ($event) => transform($event->user?->getAuthIdentifier(), [Tidewire::class, 'reauthorize']));
-        Route::post('tidewire', Authorizer::class)->name('tidewire')->middleware([EncryptCookies::class, StartSession::class]);
+        Event::listen($logouts, function (object $logout): void {
+            $id = $logout->user?->getAuthIdentifier();
+            if (filled($id)) {
+                Tidewire::reauthorize($id);
+            }
+        });
+        Route::post('tidewire', Authorizer::class)
+            ->name('tidewire')
+            ->middleware([EncryptCookies::class, StartSession::class]);
     }
 }

@@ -2,18 +2,18 @@
 
 namespace Tidewire;
 
+use Closure;
+use Illuminate\Contracts\Session\Session;
 use Illuminate\Http\Request;
 use Illuminate\Session\Middleware\StartSession;
 
 /** Saving renews a session and ages its flash data, so requests that no user has made only read it. */
 class Sessions extends StartSession
 {
-    protected function handleStatefulRequest(Request $request, $session, \Closure $next)
+    protected function handleStatefulRequest(Request $request, $session, Closure $next): mixed
     {
         $session->setRequestOnHandler($request);
-        // The refetch of an expired session may end at a login form, which needs a new one.
-        $onlyReads = $request->routeIs('tidewire') || ($this->isRefetch($request) && $session->getHandler()->read($session->getId()));
-        if (! $onlyReads) {
+        if (! $this->onlyReads($request, $session)) {
             return parent::handleStatefulRequest($request, $session, $next);
         }
         $request->setLaravelSession($this->startSession($request, $session));
@@ -21,12 +21,36 @@ class Sessions extends StartSession
         return $next($request);
     }
 
+    private function onlyReads(Request $request, Session $session): bool
+    {
+        if ($request->routeIs('tidewire')) {
+            return true;
+        }
+
+        // The refetch of an expired session may end at a login form, which needs a new one.
+        return $this->isRefetch($request) && $session->getHandler()->read($session->getId());
+    }
+
     /** A request that acts is never a refetch, or a client could discard its count of failed attempts. */
     private function isRefetch(Request $request): bool
     {
-        $acts = fn ($component) => ! empty($component['updates']) || array_diff(data_get($component, 'calls.*.method') ?? [], ['$refresh']);
-        $isRefresh = $request->routeIs('*livewire.update') && ! collect($request->input('components'))->contains($acts);
+        $isRead = $request->isMethod('GET') || $this->isLivewireRefresh($request);
 
-        return $request->hasHeader('Tidewire-Live') && ($request->isMethod('GET') || $isRefresh);
+        return $isRead && $request->hasHeader('Tidewire-Live');
+    }
+
+    private function isLivewireRefresh(Request $request): bool
+    {
+        if (! $request->routeIs('*livewire.update')) {
+            return false;
+        }
+        foreach (collect($request->input('components')) as $component) {
+            $methods = data_get($component, 'calls.*.method') ?? [];
+            if (! empty($component['updates']) || array_diff($methods, ['$refresh'])) {
+                return false;
+            }
+        }
+
+        return true;
     }
 }

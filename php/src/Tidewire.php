@@ -15,17 +15,27 @@ class Tidewire
     {
         // Without waiting, this worker is free to answer the check.
         $call = fn () => rescue(fn () => self::post('actors/'.rawurlencode($id).'/reauthorize?wait=false', '{}'));
-        Trace::current() ? Trace::current()->afterwards->put($id, $call) : $call();
+        $trace = Trace::current();
+        if ($trace) {
+            $trace->afterwards[$id] = $call;
+        } else {
+            $call();
+        }
     }
 
     /** Posts JSON to Tidewire's HTTP API, and returns the response. It throws unless that succeeds. */
     public static function post(string $path, string $json, float $seconds = 2): array
     {
         $url = rtrim(config('tidewire.url'), '/')."/v1/$path";
-        $text = @file_get_contents($url, context: stream_context_create(['http' => [
-            'method' => 'POST', 'content' => $json, 'timeout' => $seconds, 'ignore_errors' => true, 'follow_location' => 0,
+        $context = stream_context_create(['http' => [
+            'method' => 'POST',
             'header' => ['Authorization: Bearer '.config('tidewire.key'), 'Content-Type: application/json'],
-        ]]));
+            'content' => $json,
+            'timeout' => $seconds,
+            'ignore_errors' => true,
+            'follow_location' => 0,
+        ]]);
+        $text = @file_get_contents($url, context: $context);
         $response = json_decode((string) $text, true);
         if (! is_array($response) || isset($response['code'])) {
             throw new \RuntimeException("POST $url has failed: ".($text ?: 'Tidewire does not respond'));

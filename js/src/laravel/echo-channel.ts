@@ -23,7 +23,10 @@ export class EchoChannel {
     this.#stops.push(channel.on('message', (message) => this.#receive(message, socketId)))
     if (channel.name.startsWith('presence-')) this.#stops.push(channel.presence(null).close)
     // The subscription may be live already, and listeners are added after this returns.
-    queueMicrotask(() => this.#stops.length && this.#watch())
+    queueMicrotask(() => {
+      const isOpen = this.#stops.length > 0
+      if (isOpen) this.#watch()
+    })
   }
 
   listen = (event: string, listener: Listener): this => this.#on(this.#kindOf(event), listener)
@@ -52,7 +55,9 @@ export class EchoChannel {
   }
 
   #kindOf(event: string): Kind {
-    return /^[.\\]/.test(event) ? `event:${event.slice(1)}` : `event:${this.#prefix}${event.replaceAll('.', '\\')}`
+    const isFullName = /^[.\\]/.test(event)
+    if (isFullName) return `event:${event.slice(1)}`
+    return `event:${this.#prefix}${event.replaceAll('.', '\\')}`
   }
 
   #on(kind: Kind, listener: Listener): this {
@@ -95,8 +100,11 @@ export class EchoChannel {
   #compare(members: Map<string, unknown>): void {
     const before = this.#members
     this.#members = members
-    if (!before) this.#emit('here', [...members.values()])
-    for (const [id, data] of members) if (before && !before.has(id)) this.#emit('joining', data)
-    for (const [id, data] of before ?? []) if (!members.has(id)) this.#emit('leaving', data)
+    if (!before) {
+      this.#emit('here', [...members.values()])
+      return
+    }
+    for (const [id, data] of members) if (!before.has(id)) this.#emit('joining', data)
+    for (const [id, data] of before) if (!members.has(id)) this.#emit('leaving', data)
   }
 }

@@ -32,8 +32,10 @@ export function keepViewsFresh(client: Client): void {
       waits.delete(owner)
     }
     for (const [owner, ticket] of tickets) {
-      const refresh = () => (owner ? refreshComponent(owner) : refreshRegions())
-      if (!waits.has(owner)) waits.set(owner, { ticket, stop: whenChanged(client, ticket, refresh) })
+      if (waits.has(owner)) continue
+      const refresh = owner ? () => refreshComponent(owner) : refreshRegions
+      const stop = whenChanged(client, ticket, refresh)
+      waits.set(owner, { ticket, stop })
     }
   }
   new MutationObserver(scan).observe(document, { subtree: true, childList: true, attributeFilter: ['data-tidewire'] })
@@ -72,6 +74,12 @@ async function refreshRegions(): Promise<void> {
   const fresh = regionsOf(page)
   for (const region of regionsOf(document)) {
     const index = fresh.findIndex(({ id }) => id === region.id)
-    region.replaceWith(...(index < 0 ? [] : fresh.splice(index, 1)))
+    if (index < 0) {
+      region.remove()
+      continue
+    }
+    // Each fresh region is used once, so regions without an id are matched in order.
+    const replacement = fresh.splice(index, 1)
+    region.replaceWith(...replacement)
   }
 }
