@@ -27,9 +27,9 @@ import (
 // before the call or during its first read. If that takes another read, Acquire waits for it, up to
 // a tenth of [Options.ReadTimeout].
 //
-// The call times out once a whole [Options.ReadTimeout] has passed in which no entry of the query
-// got its first rows. The entry then keeps its place among the reads for [Options.Linger], so that
-// the next call continues to wait where this one stopped.
+// A call that waits for its turn times out once a whole [Options.ReadTimeout] has passed in which
+// no entry of the query got its first rows. The entry then keeps its place among the reads for
+// [Options.Linger], so that the next call continues to wait where this one stopped.
 func (e *Engine) Acquire(ctx context.Context, name string, input, actor json.RawMessage) (*Entry, error) {
 	return e.AcquireFor(ctx, "", name, input, actor)
 }

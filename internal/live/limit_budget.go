@@ -83,6 +83,9 @@ func (e *Engine) refuseAtBudget(en *Entry) bool {
 		}
 		e.mu.Lock()
 		evicted := e.evictLocked(&e.pool)
+		if evicted == nil {
+			evicted = e.evictLocked(&e.rowChecks.pool)
+		}
 		e.mu.Unlock()
 		if evicted == nil {
 			e.fail(en, err)

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/live/rowcheck"
 )
 
 // withLargeRows starts an engine in which the result of each of ten organizations takes a little
@@ -86,5 +88,27 @@ func TestResultsWithoutHoldersEndOldestFirst(t *testing.T) {
 				t.Errorf("step %d: %d reads, want %d; %d bytes linger", step, s.Reads-before, c.reads, s.Bytes-heldBytes)
 			}
 		}
+	})
+}
+
+func TestRowChecksThatNobodyHoldsGiveWayAtTheBudget(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const checks = 20
+		b := withLargeRows(t, Options{LiveBytes: checks * entryOverhead})
+		b.e.rowChecks.Configure(checks, func(rowcheck.Check) {})
+		if err := b.e.DeclareEntity(Entity{Name: "item", From: "other"}); err != nil {
+			t.Fatal(err)
+		}
+		for id := range checks {
+			check, err := b.e.rowChecks.Acquire(t.Context(), "", rowcheck.Rule{Entity: "item"}, itemKey(id), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			check.Release()
+		}
+		if bytes := b.e.Stats().Bytes; bytes < checks*entryOverhead {
+			t.Fatalf("the checks take %d bytes, which is below the budget", bytes)
+		}
+		b.acquire("byOrg", orgInput(0)).Release()
 	})
 }

@@ -86,8 +86,7 @@ func (q *Query) ownValues(n *node) (column int, values []*subquery) {
 			return 0, nil
 		}
 		outer, inner := min(parts[at].col, parts[at].col2), max(parts[at].col, parts[at].col2)
-		a, b := q.terms[outer].Type, q.terms[inner].Type
-		fitsArray := a.Kind != row.Array && a.CollationName == b.CollationName
+		fitsArray := q.terms[outer].Type.Kind != row.Array
 		if isOuter(inner) || !fitsArray || values != nil && outer != column {
 			return 0, nil
 		}

@@ -582,6 +582,49 @@ func (p *probing) Probe(ctx context.Context) error {
 	return p.Memory.Probe(ctx)
 }
 
+// stalledReads is a database whose reads end only with their context.
+type stalledReads struct {
+	*feed.Memory
+	timedOut atomic.Bool
+}
+
+func (db *stalledReads) Read(ctx context.Context, _ func(feed.Snapshot) error) error {
+	<-ctx.Done()
+	db.timedOut.CompareAndSwap(false, errors.Is(ctx.Err(), context.DeadlineExceeded))
+	return ctx.Err()
+}
+
+func TestASubscriptionThatEndsBeforeItsRowsLeavesNoReadBehind(t *testing.T) {
+	t.Parallel()
+	keys := auth.NewAPIKeys(map[string]auth.Identity{apiKey: {Subject: "backend"}})
+	db := &stalledReads{Memory: cardsDB(t)}
+	s := start(t, tidewire.Options{Database: db, Backend: keys}, func(n *tidewire.Node) error {
+		return n.Query(board(tidewire.Public))
+	})
+	awaitEntries := func(want int) {
+		testenv.Eventually(t, fmt.Sprint(want, " results"), func() bool {
+			body, _ := io.ReadAll(s.get(t, "/metrics", http.StatusOK).Body)
+			return strings.Contains(string(body), fmt.Sprintf("\ntidewire_live_entries %d\n", want))
+		})
+	}
+	const count = 20 // more than there are readers
+	c := s.connect()
+	for list := range count {
+		c.send(fmt.Sprintf(`{"type":"subscribe","sid":"%d","query":"board","input":{"list":"%[1]d"}}`, list))
+	}
+	awaitEntries(count)
+	for list := range count {
+		c.send(fmt.Sprintf(`{"type":"unsubscribe","sid":"%d"}`, list))
+	}
+	awaitEntries(0)
+	if db.timedOut.Load() {
+		t.Error("the results were kept until their reads had timed out")
+	}
+	if logs := s.logs.String(); strings.Contains(logs, "canceled") {
+		t.Errorf("the ended subscriptions are logged as failures: %s", logs)
+	}
+}
+
 // Readiness turns red when a probe through the database's feed does not come back; the
 // engine's figures are among the metrics.
 // Shows S51.

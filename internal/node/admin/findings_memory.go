@@ -16,7 +16,7 @@ func (a *API) memoryFindings() []finding.Finding {
 	}
 	stats := a.Queries.Stats()
 	what, key, used, limit := "Live queries", "limits.live_bytes", stats.Bytes, stats.Limit
-	if stats.RelatedLimit-stats.Related < limit-used {
+	if float64(stats.Related)/float64(stats.RelatedLimit) > float64(used)/float64(limit) {
 		what, key, used, limit = "Includes, totals and inner rows", "limits.related_bytes", stats.Related, stats.RelatedLimit
 	}
 	if limit == 0 || used*100 < limit*tightPercent {

@@ -64,7 +64,7 @@ func (s *subscription) resumesWithRows() bool {
 
 // withdraw empties the client's result, if it has one. The caller then ends the subscription.
 func (s *subscription) withdraw() {
-	if s.ended.Load() || !s.said && !s.resumesWithRows() {
+	if s.ended || !s.said && !s.resumesWithRows() {
 		return
 	}
 	s.leave()

@@ -33,7 +33,6 @@ type subscription struct {
 	edits    bool // likewise
 	orderSum bool // likewise
 	together bool // likewise
-	ended    atomic.Bool
 	spare    atomic.Bool
 	giveWay  atomic.Pointer[spare.End] // ends it, if it is still spare
 
@@ -43,10 +42,12 @@ type subscription struct {
 	shape bool            // the client wants to know the shape
 	rules *rules          // whose guard has allowed it
 	copy  int             // of the result that it reads: see [subscription.claim]
-	stale bool            // the client was last told that the entry is stale
-	said  bool            // the client was told that it has subscribed
+	ended bool
+	stale bool // the client was last told that the entry is stale
+	said  bool // the client was told that it has subscribed
 	// readAsSpare means that it was spare when its entry was asked for.
 	readAsSpare bool
+	stopRead    context.CancelFunc // ends the wait for an entry; nil before the first
 
 	// Guarded by lists.mu.
 	entry *live.Entry
@@ -207,21 +208,30 @@ func (s *subscription) Begin(wire.Command) error {
 func (s *subscription) read() {
 	actor := attributes(s.client.Actor())
 	s.actor = actor
-	ctx := live.WithCopy(s.queries.ctx, s.copy)
+	ctx, stop := context.WithCancel(live.WithCopy(s.queries.ctx, s.copy))
+	s.stopRead = stop
 	s.readAsSpare = s.spare.Load()
 	if s.readAsSpare && !s.said {
 		ctx = live.WithSpare(ctx)
 	} else if s.said || s.queries.returning.has(s.returnKey()) {
 		ctx = budget.WithAdmission(ctx)
 	}
-	s.queries.openings.add(s.name, func(done func()) {
-		s.queries.work.Go(func() { s.acquire(ctx, actor, done) })
-	})
+	start := func(done func()) {
+		s.queries.work.Go(func() {
+			defer stop()
+			s.acquire(ctx, actor, done)
+		})
+	}
+	if s.said { // The client's rows may be more than it may now see, so they wait for nobody.
+		start(func() {})
+		return
+	}
+	s.queries.openings.add(s.name, start)
 }
 
 // acquire waits for the entry, calls done, and then has the lane enter it.
 func (s *subscription) acquire(ctx context.Context, actor json.RawMessage, done func()) {
-	if s.ended.Load() { // The client has left before its turn.
+	if ctx.Err() != nil { // The subscription or the node has ended before its turn.
 		done()
 		return
 	}
@@ -240,7 +250,9 @@ func (s *subscription) enter(e *live.Entry, err error) {
 		s.displaceSpareOf(e)
 	}
 	switch {
-	case err != nil && s.readAsSpare && !s.spare.Load() && !s.ended.Load(): // It may displace others now.
+	case err != nil && s.ended:
+		return
+	case err != nil && s.readAsSpare && !s.spare.Load(): // It may displace others now.
 		s.read()
 		return
 	case (errors.Is(err, live.ErrBudget) || errors.Is(err, live.ErrEntries)) && s.readAsSpare: // That is no reason to warn the operator.
@@ -249,7 +261,7 @@ func (s *subscription) enter(e *live.Entry, err error) {
 	case err != nil:
 		s.fail(s.queries.explain(s.name, err))
 		return
-	case s.ended.Load():
+	case s.ended:
 		e.Release()
 		return
 	case s.rules == nil, s.redeclared():
@@ -485,7 +497,10 @@ func (s *subscription) over(e *live.Entry, why error) {
 
 // End implements [source.Subscription].
 func (s *subscription) End(later func()) {
-	s.ended.Store(true)
+	s.ended = true
+	if s.stopRead != nil {
+		s.stopRead()
+	}
 	if s.said && !s.client.Conn().Open() {
 		s.queries.returning.add(s.returnKey())
 	}
