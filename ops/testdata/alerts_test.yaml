@@ -181,19 +181,12 @@ tests:
       - {series: 'up{job="tidewire"}', values: 1x30}
       - {series: 'tidewire_live_related_bytes{instance="a"}', values: 90x30}
       - {series: 'tidewire_live_related_limit_bytes{instance="a"}', values: 100x30}
+      - {series: 'tidewire_live_bytes{instance="b"}', values: 90x30}
+      - {series: 'tidewire_live_limit_bytes{instance="b"}', values: 100x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
-        exp_samples: [{labels: '{alertname="TidewireQueryMemoryLow"}', value: 1}]
-  - interval: 1m
-    input_series:
-      - {series: 'up{job="tidewire"}', values: 1x30}
-      - {series: 'tidewire_live_bytes{instance="a"}', values: 90x30}
-      - {series: 'tidewire_live_limit_bytes{instance="a"}', values: 100x30}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 20m
-        exp_samples: [{labels: '{alertname="TidewireQueryMemoryLow"}', value: 1}]
+        exp_samples: [{labels: '{alertname="TidewireQueryMemoryLow"}', value: 2}]
   - interval: 1m
     input_series:
       - {series: 'up{job="tidewire"}', values: 1x30}
