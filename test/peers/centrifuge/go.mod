@@ -1,6 +1,6 @@
 module github.com/tidewire/tidewire/test/peers/centrifuge
 
-go 1.26.8
+go 1.27.0
 
 require github.com/centrifugal/centrifuge v0.40.1
 
