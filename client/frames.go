@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"encoding/json"
 	"math"
 	"time"
@@ -147,7 +146,7 @@ type outgoingSince struct {
 
 // encode cannot fail: raw JSON was checked when the application gave it.
 func encode(m outgoing) []byte {
-	b, err := marshal(m)
+	b, err := wire.Marshal(m)
 	if err != nil {
 		panic("client: " + err.Error())
 	}
@@ -156,7 +155,7 @@ func encode(m outgoing) []byte {
 
 // encodeData encodes the application's data. Its error is a [*wire.Error].
 func encodeData(data any) (json.RawMessage, error) {
-	b, err := marshal(data)
+	b, err := wire.Marshal(data)
 	if err != nil {
 		return nil, &wire.Error{Code: wire.CodeDataInvalid, Message: "data cannot be encoded as JSON", Err: err}
 	}
@@ -164,15 +163,4 @@ func encodeData(data any) (json.RawMessage, error) {
 		return nil, wire.Errorf(wire.CodeDataInvalid, "data %v", err)
 	}
 	return b, nil
-}
-
-// marshal writes JSON without the escapes that HTML needs.
-func marshal(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
-		return nil, err
-	}
-	return b.Bytes()[:b.Len()-1], nil // without the line's end
 }

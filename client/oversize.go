@@ -46,7 +46,7 @@ func decode(data []byte, whole bool) (*incoming, error) {
 			members[name] = value
 		}
 	}
-	known, err := marshal(members)
+	known, err := wire.Marshal(members)
 	if err != nil {
 		return nil, err
 	}

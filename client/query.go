@@ -102,7 +102,7 @@ func sortedInput(input any) (json.RawMessage, error) {
 	if len(members) == 0 {
 		return nil, nil
 	}
-	return marshal(members)
+	return wire.Marshal(members)
 }
 
 // Rows returns the rows as they were last known: nil before they first came. The slice is the

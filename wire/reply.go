@@ -1,8 +1,9 @@
 package wire
 
 import (
-	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"strconv"
 	"time"
 )
@@ -377,17 +378,11 @@ func (s State) Encode() []byte {
 	return mustJSON(s)
 }
 
-// Marshal is [json.Marshal] without the escapes for HTML, which make a text up to six times as
-// long. So raw JSON never grows.
-func Marshal(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
-		return nil, err
-	}
-	return b.Bytes()[:b.Len()-1], nil // without the line end
-}
+// Marshal is [json.Marshal] without the escapes for HTML and JavaScript, which make a text up to
+// six times as long. So raw JSON never grows.
+func Marshal(v any) ([]byte, error) { return jsonv2.Marshal(v, unescaped) }
+
+var unescaped = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false), jsontext.EscapeForJS(false))
 
 // mustJSON encodes values whose encoding cannot fail, because their raw members were decoded from
 // JSON.

@@ -1,10 +1,10 @@
 package ws
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"time"
+
+	"github.com/tidewire/tidewire/wire"
 )
 
 // MessageType says what a [Message] is.
@@ -39,13 +39,11 @@ func (m Message) encode() ([]byte, error) {
 	if m.Timestamp.IsZero() {
 		m.Timestamp = time.Now().UTC()
 	}
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false) // escapes would make a text up to six times as long
-	if err := e.Encode(m); err != nil {
+	text, err := wire.Marshal(m)
+	if err != nil {
 		return nil, fmt.Errorf("ws: encode a message: %w", err)
 	}
-	return b.Bytes()[:b.Len()-1], nil // without the line end
+	return text, nil
 }
 
 // request is a message from a client. Other members are ignored.

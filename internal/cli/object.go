@@ -78,15 +78,15 @@ func (o *objectRemote) open(p *program) error {
 func (o *objectRemote) send(ctx context.Context, method, path string, query url.Values, header http.Header, body any) (*http.Response, error) {
 	u := *o.at.JoinPath(path)
 	u.RawQuery = query.Encode()
-	var data bytes.Buffer
+	var data []byte
 	if body != nil {
-		e := json.NewEncoder(&data)
-		e.SetEscapeHTML(false)
-		if err := e.Encode(body); err != nil {
+		var err error
+		data, err = wire.Marshal(body)
+		if err != nil {
 			return nil, err
 		}
 	}
-	r, err := http.NewRequestWithContext(ctx, method, u.String(), &data)
+	r, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(data))
 	if err != nil {
 		return nil, &usageError{err}
 	}

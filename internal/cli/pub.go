@@ -170,17 +170,15 @@ func (c *pubCmd) overHTTP() (publisher, error) {
 		return nil, err
 	}
 	return func(ctx context.Context, data json.RawMessage) (pubLine, error) {
-		var body bytes.Buffer
-		e := json.NewEncoder(&body)
-		e.SetEscapeHTML(false)
-		if err := e.Encode(struct {
+		body, err := wire.Marshal(struct {
 			Data json.RawMessage `json:"data"`
 			ID   string          `json:"id,omitempty"`
 			Key  string          `json:"key,omitempty"`
-		}{data, c.ID, c.Replace}); err != nil {
+		}{data, c.ID, c.Replace})
+		if err != nil {
 			return pubLine{}, err
 		}
-		r, err := http.NewRequestWithContext(ctx, http.MethodPost, u.String(), &body)
+		r, err := http.NewRequestWithContext(ctx, http.MethodPost, u.String(), bytes.NewReader(body))
 		if err != nil {
 			return pubLine{}, err
 		}

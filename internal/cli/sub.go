@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -152,12 +151,10 @@ func (c *subCmd) options(p *program, away *absence) (client.SubscribeOptions, er
 
 // printLine prints JSON on one line.
 func printLine(p *program, line any) error {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(line); err != nil {
+	text, err := wire.Marshal(line)
+	if err != nil {
 		return err
 	}
-	_, err := p.stdout.Write(b.Bytes())
+	_, err = p.stdout.Write(append(text, '\n'))
 	return err
 }

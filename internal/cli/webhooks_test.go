@@ -63,7 +63,7 @@ func (b *webhookBackend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer b.mu.Unlock()
 	for _, e := range batch.Events {
 		if e.Type != tidewire.WebhookReset && (e.Seq > b.last[batch.Partition] || e.Type == "test") {
-			b.events = append(b.events, strings.Join(strings.Fields(sprintf("%s %s %s %s", e.Type, e.Channel, e.Actor, e.Data)), " "))
+			b.events = append(b.events, strings.Join(strings.Fields(sprintf("%s %s %s %s", e.Type, e.Channel, e.Actor, string(e.Data))), " "))
 		}
 		b.last[batch.Partition] = max(e.Seq, b.last[batch.Partition])
 	}

@@ -124,7 +124,7 @@ func (r *run) announce(following func() ([]sqltx.Statement, error)) {
 
 // newID returns the value of $new.uuid or $new.uuid7 for a column.
 func (r *run) newID(s set) json.RawMessage {
-	return r.sameInReplay(s.column, makeUUID(s.param, r.table.Columns[s.column].Type.Kind, r.in.at))
+	return r.sameInReplay(s.column, makeUUID(s.param, r.table.Columns[s.column].Type.Kind))
 }
 
 // sameInReplay returns the first random value that a member of a group has made for a column.

@@ -134,7 +134,7 @@ func (w *Write) compile(ctx context.Context, described *dbschema.Description, t 
 			}
 		}
 		if typ := t.Columns[i].Type; isNew(s.param) {
-			if _, err := valueOf(typ, makeUUID(s.param, typ.Kind, time.Now())); err != nil {
+			if _, err := valueOf(typ, makeUUID(s.param, typ.Kind)); err != nil {
 				return refuse("column %s does not accept $%s: %v", name, s.param, err)
 			}
 		}

@@ -220,7 +220,7 @@ func (in *input) value(name string) (json.RawMessage, error) {
 	}
 	if isNew(name) {
 		if in.ids[name] == nil {
-			in.ids[name] = makeUUID(name, row.Text, in.at)
+			in.ids[name] = makeUUID(name, row.Text)
 		}
 		return in.ids[name], nil
 	}

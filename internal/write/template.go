@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // A template is a declared array or object that has parameters among its leaves, such as
@@ -94,18 +95,14 @@ func (t *template) json(in *input) (json.RawMessage, error) {
 		case from.now != "":
 			return timeformat.JSON(from.now, in.at)
 		case isNew(from.param):
-			return makeUUID(from.param, row.Text, in.at), nil
+			return makeUUID(from.param, row.Text), nil
 		}
 		return from.json(in)
 	})
 	if err != nil {
 		return nil, err
 	}
-	var text bytes.Buffer
-	e := json.NewEncoder(&text)
-	e.SetEscapeHTML(false) // A column of the type json keeps the text as it is.
-	err = e.Encode(filled)
-	return bytes.TrimSpace(text.Bytes()), err
+	return wire.Marshal(filled) // A column of the type json keeps the text as it is.
 }
 
 // fill returns the value of a column that a template sets.

@@ -2,11 +2,11 @@ package mutations
 
 import (
 	"bytes"
-	"encoding/json"
 	"io"
 	"net/http"
 
 	"github.com/tidewire/tidewire/internal/node/rest"
+	"github.com/tidewire/tidewire/wire"
 )
 
 // largeRecords is the size of records at which a batch ends, and a response is written in pieces.
@@ -57,7 +57,7 @@ func writeWithList(w io.Writer, object any, name string, n int, writeItem func(i
 }
 
 func encode(w io.Writer, v any) {
-	e := json.NewEncoder(w)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(v)
+	if text, err := wire.Marshal(v); err == nil {
+		_, _ = w.Write(append(text, '\n'))
+	}
 }

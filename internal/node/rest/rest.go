@@ -160,9 +160,9 @@ func JSON(w http.ResponseWriter) {
 // Answer writes an answer in JSON.
 func Answer(w http.ResponseWriter, v any) {
 	JSON(w)
-	e := json.NewEncoder(w)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(v)
+	if text, err := wire.Marshal(v); err == nil {
+		_, _ = w.Write(append(text, '\n'))
+	}
 }
 
 // Decode reads a body: exactly one JSON value of known members, of at most limit bytes.

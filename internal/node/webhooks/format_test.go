@@ -38,7 +38,7 @@ func TestVersion1IsRead(t *testing.T) {
 	}
 	var got []string
 	for _, e := range s.backlog {
-		got = append(got, fmt.Sprintf("%d %s %s/%s%s", e.Seq, e.Type, e.Channel, e.Actor, e.Data))
+		got = append(got, fmt.Sprintf("%d %s %s/%s%s", e.Seq, e.Type, e.Channel, e.Actor, string(e.Data)))
 	}
 	want := []string{"11 occupied room.7/", `12 joined room.7/ann{"n":1}`, `13 left room.7/ann{"n":1}`, "14 vacated room.7/", "15 disconnected /ann"}
 	if !slices.Equal(got, want) || s.at != (stream.Position{Offset: 8, Epoch: "L"}) {
