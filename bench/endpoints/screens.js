@@ -8,7 +8,6 @@ import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { environmentManager, QueryClient, QueryObserver } from '@tanstack/query-core'
-import { WebSocket } from 'ws'
 import { createClient } from '../../js/dist/index.js'
 import { keepFresh } from '../../js/dist/refetch/index.js'
 
@@ -24,7 +23,7 @@ environmentManager.setIsServer(() => false)
 async function open({ url, token }, screen) {
   await sleep((OPENING_MS * screen) / screens.length)
   const queryClient = new QueryClient()
-  const connect = () => createClient({ url: `ws://${tidewire}/v1/socket`, token, WebSocket })
+  const connect = () => createClient({ url: `ws://${tidewire}/v1/socket`, token })
   const { fetch } = pollMs ? globalThis : keepFresh(connect(), queryClient)
   let previous
 

@@ -11,7 +11,6 @@ import { build, transform } from 'esbuild'
 import type { Browser, Page as Tab } from 'playwright-core'
 import postgres from 'postgres'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import { WebSocket } from 'ws'
 import * as library from '../src/ai.js'
 import { createClient } from '../src/index.js'
 import { createStream } from '../src/server.js'
@@ -300,7 +299,6 @@ it.each([true, false])(
       const client = createClient({
         url: `${server.url}/v1/socket`,
         token: sign({ sub }),
-        WebSocket: WebSocket as never,
       })
       onTestFinished(() => client.close())
       return new SdkChat({ id, transport: library.chatTransport({ client, fetch }), onToolCall })

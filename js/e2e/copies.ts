@@ -1,7 +1,6 @@
 // Plain providers that hold copies of documents, for the tests of reused keys.
 import { HocuspocusProvider, HocuspocusProviderWebsocket } from '@hocuspocus/provider'
 import { expect, onTestFinished } from 'vitest'
-import WebSocket from 'ws'
 import { WebsocketProvider } from 'y-websocket'
 import * as Y from 'yjs'
 import { type Database, textOf } from './documents.js'
@@ -39,7 +38,7 @@ export type Connect = (id: number, doc: Y.Doc) => Connection
 export function hocuspocusAt(server: DemoServer, id: number, document: Y.Doc): Connection {
   const refusals: string[] = []
   const url = `${server.url.replace('http', 'ws')}/v1/hocuspocus`
-  const socket = new HocuspocusProviderWebsocket({ url, WebSocketPolyfill: WebSocket })
+  const socket = new HocuspocusProviderWebsocket({ url })
   const provider = new HocuspocusProvider({
     websocketProvider: socket,
     name: `page.${id}`,
@@ -66,7 +65,6 @@ export function hocuspocusAt(server: DemoServer, id: number, document: Y.Doc): C
 export function yWebsocketAt(server: DemoServer, id: number, doc: Y.Doc): Connection {
   const refusals: string[] = []
   const provider = new WebsocketProvider(`${server.url.replace('http', 'ws')}/v1/yjs`, `page.${id}`, doc, {
-    WebSocketPolyfill: WebSocket as unknown as typeof globalThis.WebSocket,
     protocols: ['tidewire.yjs', `tidewire.token.${token}`],
     disableBc: true,
   })

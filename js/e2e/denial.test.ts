@@ -1,6 +1,5 @@
 // A denial takes a query's rows from the present client and from the previous one.
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { WebSocket } from 'ws'
 import * as core from '../src/index.js'
 import { local, type OutboxStorage } from '../src/local/index.js'
 import * as previous from '../testdata/previous/client.js'
@@ -56,7 +55,6 @@ function open(release: keyof typeof LIBRARIES, transport: 'websocket' | 'stream'
   let claims = {}
   const client = LIBRARIES[release].createClient({
     url: `${server.url.replace('http', 'ws')}/v1/socket`,
-    WebSocket: WebSocket as never,
     transports: [transport],
     token: () => sign({ sub, level: 'admin', ...claims }),
     local: LIBRARIES[release].local({ persist: true, storage, user: sub }),

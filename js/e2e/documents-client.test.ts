@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
-import WebSocket from 'ws'
 import { WebsocketProvider } from 'y-websocket'
 import * as Y from 'yjs'
 import { createClient, type WebSocketLike } from '../src/index.js'
@@ -36,7 +35,6 @@ async function open(url: string, name: string, user: string, backoff = { minMs: 
   const client = createClient({
     url: `${url}/v1/socket`,
     token: sign({ sub: user }),
-    WebSocket: WebSocket as unknown as WebSocketLike,
     backoff,
   })
   const handle = openDocument(name, { client })
@@ -290,8 +288,6 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       .replace('page.7', `page.${page}`)
     const AsyncFunction = fetchToken.constructor as FunctionConstructor
     const run = new AsyncFunction('WebsocketProvider', 'Y', 'fetch', `${recipe}; return provider`)
-    vi.stubGlobal('WebSocket', WebSocket)
-    onTestFinished(() => void vi.unstubAllGlobals())
     const provider: WebsocketProvider = await run(WebsocketProvider, Y, fetchToken)
     onTestFinished(() => provider.destroy())
     const closes: unknown[] = []

@@ -29,7 +29,9 @@ beforeAll(() => {
   stop = () => child.stdin.end()
   merge = async (updates, since) => {
     child.stdin.write(`${JSON.stringify({ updates: updates.map(encode), since: since && encode(since) })}\n`)
-    const answer = JSON.parse((await lines.next()).value)
+    const line = await lines.next()
+    if (line.done) throw new Error('yupdate has ended without an answer')
+    const answer = JSON.parse(line.value)
     if (answer.error) throw new Error(answer.error)
     return { merged: decode(answer.merged), vector: decode(answer.vector), added: (answer.added ?? []).map(decode) }
   }

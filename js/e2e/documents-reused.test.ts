@@ -1,6 +1,5 @@
 // The server keeps the copies of a deleted document out of the row that has its key now.
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import WebSocket from 'ws'
 import * as Y from 'yjs'
 import { createClient, type WebSocketLike } from '../src/index.js'
 import { openDocument } from '../src/yjs/index.js'

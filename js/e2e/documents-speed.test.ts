@@ -1,4 +1,4 @@
-// Tidewire beside @hocuspocus/server under the same providers. It needs Linux and Node.js 22.18.
+// Tidewire beside @hocuspocus/server under the same providers. It needs Linux.
 import { spawn } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -22,7 +22,7 @@ durable_streams:
   - {pattern: 'idle.*', guard: authenticated, idle: 1ms, lease: 1h}
   - {pattern: 'reply.*', guard: authenticated, lease: 1h}
 `)
-  client = createClient({ url: `${server.url}/v1/socket`, token: sign({ sub: 'ann' }), WebSocket: WebSocket as never })
+  client = createClient({ url: `${server.url}/v1/socket`, token: sign({ sub: 'ann' }) })
 })
 afterEach(() => void vi.unstubAllGlobals())
 afterAll(async () => {

@@ -3,7 +3,6 @@ import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, inject, it, onTestFinished } from 'vitest'
-import { WebSocket } from 'ws'
 import { type Client, type ClientOptions, createClient } from '../src/index.js'
 import { generator } from '../test/random.js'
 import { expectFast, LONG, matrix, testSeed } from '../test/settings.js'
@@ -135,7 +134,7 @@ it.runIf(LONG)('eight tabs over HTTP/1.1 can still mutate', { timeout: 600_000 }
 })
 
 function nodeClient(url: string, sub: string, more: Partial<ClientOptions>): Client {
-  const client = createClient({ url: `${url}/v1/socket`, token: sign({ sub }), WebSocket: WebSocket as never, ...more })
+  const client = createClient({ url: `${url}/v1/socket`, token: sign({ sub }), ...more })
   onTestFinished(() => client.close())
   return client
 }

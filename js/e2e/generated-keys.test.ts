@@ -1,6 +1,5 @@
 // Inserts whose key the database generates and whose values it rewrites, while no response comes.
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { WebSocket } from 'ws'
 import {
   type Client,
   type MutationRef,
@@ -109,7 +108,7 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
   ] as const)('over %s, with instant: %s', (transport, instant) => {
     function open(texts = new Map<string, string>()) {
       const option = local({ instant, persist: true, storage: texts })
-      const client = app.as('ann', { local: option, transports: [transport], WebSocket: WebSocket as never })
+      const client = app.as('ann', { local: option, transports: [transport] })
       onTestFinished(() => client.close())
       return client
     }

@@ -222,7 +222,7 @@ describe.each(['SQLite', 'PostgreSQL'])('on %s', (engine) => {
   })
 
   it('lets each write be cancelled until its turn by default', async () => {
-    const client = app.as('plain', { WebSocket: WebSocket as never })
+    const client = app.as('plain')
     onTestFinished(() => client.close())
     await watch(client, api.ticket({ id: 'a' }), 'id')
     const writes = [...'123456'].map((title) => client.mutate(api.rename({ id: 'a', title })))

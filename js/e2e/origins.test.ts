@@ -2,7 +2,6 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, inject, it, onTestFinished } from 'vitest'
-import { WebSocket } from 'ws'
 import { type Client, createClient, defineMutation } from '../src/index.js'
 import { local, type OutboxStorage } from '../src/local/index.js'
 import { SECRET, sign } from './jwt.js'
@@ -60,7 +59,6 @@ async function begin() {
   const claims = { sub: user, admin: true }
   const client = createClient({
     url: `${server.url}/v1/socket`,
-    WebSocket: WebSocket as never,
     token: () => sign(claims),
     local: local({ persist: true, storage, user }),
   })

@@ -1,12 +1,12 @@
 // Runs the code blocks of the manual as they are printed.
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import ts from 'typescript'
 import { inject } from 'vitest'
 import * as core from '../src/index.js'
 import * as local from '../src/local/index.js'
 import * as server from '../src/server.js'
 import { type RunningTestServer, startTestServer, type TestServerOptions } from '../src/testing/node.js'
+import { toCommonJs } from '../test/compiler.js'
 
 type Names = Readonly<Record<string, unknown>>
 
@@ -27,10 +27,8 @@ export interface Surroundings {
 /** Runs a block of TypeScript, and returns its exports and its top-level declarations. */
 // biome-ignore lint/suspicious/noExplicitAny: The manual's types have a test of their own.
 export function runPrinted(code: string, { given = {}, modules = {} }: Surroundings = {}): Promise<any> {
-  const compilerOptions = { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022 }
-  const { outputText } = ts.transpileModule(code, { compilerOptions })
   const declared = [...code.matchAll(/^(?:const|function) (?:\{ )?(\w+)/gm)].map(([, name]) => name)
-  const body = `{\n${outputText}\nreturn { ...exports, ${declared.join()} }\n}`
+  const body = `{\n${toCommonJs(code)}\nreturn { ...exports, ${declared.join()} }\n}`
   const require = (name: string) => ({ ...(MODULES[name] as Names), ...modules[name] })
   return new AsyncFunction('require', 'exports', ...Object.keys(given), body)(require, {}, ...Object.values(given))
 }

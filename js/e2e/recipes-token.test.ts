@@ -5,7 +5,6 @@ import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import * as jose from 'jose'
 import { expect, inject, it, onTestFinished } from 'vitest'
-import { WebSocket } from 'ws'
 import { createClient } from '../src/index.js'
 import { SECRET } from './jwt.js'
 import { joinConfigs, query, runPrinted } from './printed.js'
@@ -34,7 +33,7 @@ ${joinConfigs(recipe('name: hasRole'), recipe('$actor.link'))}`)
 
   expect([await tokenOf('over'), await tokenOf('unknown')]).toEqual([null, null])
   const token = await tokenOf('open')
-  const guest = createClient({ url: `${server.url}/v1/socket`, token, WebSocket: WebSocket as never })
+  const guest = createClient({ url: `${server.url}/v1/socket`, token })
   onTestFinished(() => guest.close())
   const tickets = guest.query(query('tickets'))
   tickets.subscribe(() => {})

@@ -3,13 +3,13 @@ import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, inject, it } from 'vitest'
-import { type Runtime, runtimes } from './runtimes.js'
+import { runtimes } from './runtimes.js'
 import { DemoServer } from './server.js'
 
 const js = fileURLToPath(new URL('..', import.meta.url))
 // What a program uses: all but tabs, and what needs a document.
 const SUITES = ['channel', 'connection', 'frames', 'history', 'match', 'messages', 'presence', 'query', 'roster', 'server', 'token', 'vectors']
-const NAMES = ['Node 22', 'Bun', 'Deno']
+const NAMES = ['Node', 'Bun', 'Deno'] as const
 const CONFIG = `
 auth: {anonymous: true}
 channels: [{pattern: "chat.{room}", guard: public, history: {size: 100, ttl: 1h}}]
@@ -17,16 +17,14 @@ channels: [{pattern: "chat.{room}", guard: public, history: {size: 100, ttl: 1h}
 
 // It installs the runtimes.
 describe.runIf(process.env['TIDEWIRE_TEST_LONG'] === '1')('the package in other runtimes', { timeout: 300_000 }, () => {
-  let found: Record<string, Runtime | undefined>
+  let found: ReturnType<typeof runtimes>
   beforeAll(() => {
     found = runtimes(mkdtempSync(join(inject('folder'), 'runtimes-')))
   }, 300_000)
 
   // Shows K28.
-  it.for(NAMES)('%s passes the suite without tabs, and runs a program with its own WebSocket to the end', async (name, { skip }) => {
-    const runtime = found[name]
-    if (!runtime && process.env['CI'] !== 'true') skip('it is not in the PATH, and there is no micromamba')
-    const [program, ...args] = runtime as Runtime
+  it.for(NAMES)('%s passes the suite without tabs, and runs a program with its own WebSocket to the end', async (name) => {
+    const [program, ...args] = found[name]
     const run = (...more: string[]) => execFileSync(program, [...args, ...more], { cwd: js, encoding: 'utf8', stdio: 'pipe', timeout: 240_000 })
     const output = run('node_modules/vitest/vitest.mjs', 'run', '--reporter=json', ...SUITES.map((suite) => `test/${suite}.`))
     // The seed is printed before the report.

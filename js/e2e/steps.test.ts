@@ -3,7 +3,6 @@ import { mkdtempSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page as Tab } from 'playwright-core'
 import { expect, inject, it, onTestFinished, vi } from 'vitest'
-import { WebSocket } from 'ws'
 import * as desk from '../../internal/cli/testdata/desk/tidewire.gen.js'
 import { createClient } from '../src/index.js'
 import { local } from '../src/local/index.js'
@@ -36,7 +35,6 @@ it('50 clients that vote offline add exactly 50, also if the server is killed be
     const client = createClient({
       url: `${server.url}/v1/socket`,
       token: sign({ sub: `user${i}` }),
-      WebSocket: WebSocket as never,
       backoff: { minMs: 50, maxMs: 300 },
       local: local({ storage: new Map<string, string>() }),
     })

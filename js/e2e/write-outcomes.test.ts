@@ -2,7 +2,6 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, describe, expect, inject, it, onTestFinished, vi } from 'vitest'
-import { WebSocket } from 'ws'
 import { createClient, defineMutation, defineQuery } from '../src/index.js'
 import { local } from '../src/local/index.js'
 import { DemoServer } from './server.js'
@@ -49,7 +48,7 @@ async function open(withLocal: boolean) {
   const storage = new Map<string, string>()
   const url = `${server.url}/v1/socket`
   const plugin = withLocal ? local({ storage }) : undefined
-  const client = createClient({ url, WebSocket: WebSocket as never, local: plugin })
+  const client = createClient({ url, local: plugin })
   onTestFinished(() => client.close())
   const list = client.query(tasks({}))
   list.subscribe(() => {})

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import ts from 'typescript'
 import { expect, it } from 'vitest'
+import { typeCheck } from '../test/compiler.js'
 
 const root = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '')
 
@@ -85,29 +85,22 @@ function examples(): Map<string, string> {
 it('the examples of the documentation have the right types', { timeout: 300_000 }, () => {
   const files = examples()
   expect(files.size).toBeGreaterThan(20)
-  const { config } = ts.readConfigFile(`${root}/js/tsconfig.json`, ts.sys.readFile)
-  const { options } = ts.convertCompilerOptionsFromJson(
-    {
-      ...config.compilerOptions,
-      jsx: 'react-jsx',
-      noUnusedLocals: false,
-      noUnusedParameters: false,
-      paths: {
-        tidewire: ['./src/index.ts'],
-        'tidewire/worker/host': ['./src/crosstab/worker/serve.ts'],
-        'tidewire/worker/*': ['./src/crosstab/worker/*.ts'],
-        'tidewire/yjs/*': ['./src/yjs/*.ts'],
-        'tidewire/*': ['./src/*/index.ts', './src/*.ts'],
-      },
+  const config = JSON.parse(readFileSync(`${root}/js/tsconfig.json`, 'utf8')) as { compilerOptions: object }
+  const compilerOptions = {
+    ...config.compilerOptions,
+    jsx: 'react-jsx',
+    noUnusedLocals: false,
+    noUnusedParameters: false,
+    paths: {
+      tidewire: ['./src/index.ts'],
+      'tidewire/worker/host': ['./src/crosstab/worker/serve.ts'],
+      'tidewire/worker/*': ['./src/crosstab/worker/*.ts'],
+      'tidewire/yjs/*': ['./src/yjs/*.ts'],
+      'tidewire/*': ['./src/*/index.ts', './src/*.ts'],
     },
-    `${root}/js`,
-  )
-  const host = ts.createCompilerHost(options)
-  const { readFile, fileExists } = host
-  host.readFile = (name) => files.get(name) ?? readFile(name)
-  host.fileExists = (name) => files.has(name) || fileExists(name)
-  host.directoryExists = (name) => name === `${root}/js/e2e/src` || ts.sys.directoryExists(name)
-  const program = ts.createProgram([...files.keys()], options, host)
-  const wrong = [...files.keys()].flatMap((name) => ts.getPreEmitDiagnostics(program, program.getSourceFile(name)))
-  expect(ts.formatDiagnostics(wrong, { getCanonicalFileName: (name) => name, getCurrentDirectory: () => root, getNewLine: () => '\n' })).toBe('')
+  }
+  const isChecked = (file: string) => files.has(file)
+  const { checked, errors } = typeCheck({ folder: `${root}/js`, compilerOptions, files, isChecked })
+  expect(errors).toBe('')
+  expect(checked).toHaveLength(files.size)
 })

@@ -1,5 +1,5 @@
 import { readUIMessageStream, simulateReadableStream, type UIMessageChunk } from 'ai'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { parseRequest } from '../src/ai/action.js'
 import { Draft } from '../src/ai/draft.js'

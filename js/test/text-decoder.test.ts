@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { Utf8Decoder } from '../src/native/text-decoder.js'
 import { testSeed } from './settings.js'

@@ -53,7 +53,7 @@ pack(
     name: '@tidewire/cli',
     description: 'The program Tidewire, a realtime data server.',
     bin: { tidewire: 'tidewire.js' },
-    engines: { node: '>=18' },
+    engines: { node: '>=26' },
     optionalDependencies: Object.fromEntries(platforms.map(({ name }) => [name, version])),
   },
   { 'tidewire.js': join(here, 'tidewire.js'), 'README.md': join(here, 'README.md') },

@@ -26,8 +26,7 @@ type documentAccess struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// openDocument asks a server for a document as a provider does, and leaves before it syncs. The
-// test process cannot do so itself, because Node 20 has no WebSocket.
+// openDocument asks a server for a document as a provider does, and leaves before it syncs.
 func openDocument(ctx context.Context, url, name, token string) (documentAccess, error) {
 	// Only the rules decide here, so the probe passes for the newest editor.
 	conn, _, err := websocket.Dial(ctx, fmt.Sprintf("%s/v1/hocuspocus?editor_version=%d", url, math.MaxInt32), nil)

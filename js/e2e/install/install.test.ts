@@ -4,9 +4,9 @@ import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build as esbuild } from 'esbuild'
 import type { Browser } from 'playwright-core'
-import ts from 'typescript'
 import { build as viteBuild } from 'vite'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { typeCheck } from '../../test/compiler.js'
 import { matrix } from '../../test/settings.js'
 import { allowSlowWorker, launch, troubles } from '../browser.js'
 import { installLocked, unpackTidewire } from '../locked.js'
@@ -75,15 +75,17 @@ describe('the package tidewire in an empty project', () => {
   ]))('type-checks with the module %s and the resolution %s', (module, moduleResolution) => {
     peers('@types/react')
     writeFileSync(join(project, 'entries.ts'), entries().filter((entry) => !entry.endsWith('.json')).map((entry) => `import type {} from '${entry}'\n`).join(''))
-    const program = ts.createProgram(
-      ['types.ts', 'entries.ts'].map((file) => join(project, file)),
-      ts.convertCompilerOptionsFromJson({ module, moduleResolution, target: 'es2022', strict: true, noEmit: true, types: [] }, project).options,
-    )
-    // Of the libraries, the package alone is checked.
-    const files = program.getSourceFiles().filter(({ fileName }) => fileName.startsWith(realpathSync(project)))
-    expect(files.length).toBeGreaterThan(50)
-    const wrong = [...program.getOptionsDiagnostics(), ...files.flatMap((file) => ts.getPreEmitDiagnostics(program, file))]
-    expect(ts.formatDiagnostics(wrong, { getCurrentDirectory: () => project, getCanonicalFileName: (name) => name, getNewLine: () => '\n' })).toBe('')
+    const folder = realpathSync(project)
+    const roots = ['types.ts', 'entries.ts'].map((file) => join(folder, file))
+    const { checked, errors } = typeCheck({
+      folder,
+      compilerOptions: { module, moduleResolution, target: 'es2022', strict: true, noEmit: true, types: [] },
+      files: new Map(roots.map((file) => [file, readFileSync(file, 'utf8')])),
+      // Of the libraries, the package alone is checked.
+      isChecked: (file) => file.startsWith(folder),
+    })
+    expect(checked.length).toBeGreaterThan(50)
+    expect(errors).toBe('')
   })
 
   const built = {

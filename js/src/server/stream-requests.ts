@@ -82,7 +82,7 @@ export async function closingOf(endpoint: Endpoint, name: string): Promise<Close
 export async function readStream<Value>(endpoint: Endpoint, name: string): Promise<InitialStream<Value>> {
   let decode: ReturnType<typeof createDecoder> | undefined
   let values: unknown[] = []
-  for (let offset = '-1'; ; ) {
+  for (let offset = '-1'; ;) {
     const reply = await exchange(
       { ...endpoint, retryMs: 0 },
       { path: pathOf(name), query: { offset }, expects: OFFSET },

@@ -26,7 +26,7 @@ export async function* iterate(
   const unsubscribe = stream.subscribe(notify)
   signal?.addEventListener('abort', notify)
   try {
-    for (let next = 0; ; ) {
+    for (let next = 0; ;) {
       const { values, closedBy, error } = stream.getSnapshot()
       if (signal?.aborted) throw abortReason(signal)
       if (stream._resets !== resets) throw new TidewireError('SIGNED_OUT')

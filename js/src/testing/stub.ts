@@ -82,7 +82,7 @@ export class StubServer {
 
   /** Resolves when both sides have gone quiet. It uses no timer, so tests may fake them. */
   async _settle(): Promise<void> {
-    for (let seen = -1; seen !== this.#events; ) {
+    for (let seen = -1; seen !== this.#events;) {
       seen = this.#events
       for (let i = 0; i < SETTLE_TICKS; i++) await undefined
     }

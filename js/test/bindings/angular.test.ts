@@ -1,5 +1,5 @@
 // @vitest-environment happy-dom
-// @isolate: Angular's server platform replaces the classes of the DOM for good.
+// @isolate: Angular's server platform adds globals, and replaces the DOM's adapter for good.
 import '@angular/compiler'
 import { afterNextRender, type ApplicationRef, Component as component, isSignal, provideZonelessChangeDetection, signal, type Type } from '@angular/core'
 import { bootstrapApplication } from '@angular/platform-browser'
@@ -57,6 +57,18 @@ async function act(run: () => unknown): Promise<void> {
   app?.tick()
 }
 
+// The server platform assigns its own classes to globals, and Vitest passes them on to happy-dom.
+const browserClasses = Object.getOwnPropertyNames(globalThis)
+  .filter((name) => /^[A-Z]/.test(name))
+  .map((name) => [name, Reflect.get(globalThis, name)] as const)
+  .filter(([, value]) => typeof value === 'function')
+
+function restoreBrowserClasses(): void {
+  for (const [name, original] of browserClasses) {
+    if (Reflect.get(globalThis, name) !== original) Reflect.set(globalThis, name, original)
+  }
+}
+
 // Shows K25.
 describe('hooks of Angular', () =>
   cases({
@@ -78,6 +90,7 @@ describe('hooks of Angular', () =>
       const rendered = renderApplication((context) => bootstrapApplication(Page, server, context), { document: '<app-page></app-page>' })
       const [html] = await Promise.all([rendered, vi.advanceTimersByTimeAsync(100)])
       Object.assign(globalThis, { ngServerMode: false }) // as in another process
+      restoreBrowserClasses()
       shown = undefined
       return html
     },

@@ -30,9 +30,7 @@ export function createActorClient(
   const actor = normalize(given)
   const encoded = Buffer.from(JSON.stringify(actor)).toString('base64url')
   const token = actor.id === null ? undefined : `${facts.secret}.${encoded}`
-  // Node has a WebSocket only from version 22.
-  const transport = (more.WebSocket ?? globalThis.WebSocket) ? 'websocket' : 'stream'
-  const options: ClientOptions = { transports: [transport], ...more, url: `${facts.url}/v1/socket`, token }
+  const options: ClientOptions = { transports: ['websocket'], ...more, url: `${facts.url}/v1/socket`, token }
   const attempts = new Attempts(server, facts, options, token, new Explainer(facts, actor))
 
   function attempt(action: Action, detail: unknown): Promise<Outcome> {
