@@ -1,3 +1,5 @@
+import { deviceStorage } from './platform.js'
+
 /**
  * The start of the names of the databases in which `tidewire/yjs` keeps a user's documents. Without
  * a user it is that of all users of the server.
@@ -8,7 +10,7 @@ export const copiesOf = (url: string | URL, user?: string) =>
 /** Returns the keys of `localStorage` that have a prefix. */
 export function storedKeys(prefix: string): string[] {
   try {
-    return Object.keys(localStorage).filter((key) => key.startsWith(prefix))
+    return Object.keys(deviceStorage()).filter((key) => key.startsWith(prefix))
   } catch {
     return []
   }
@@ -23,7 +25,7 @@ export const unsavedCopies = (prefix: string) => storedKeys(prefix).flatMap((key
  */
 export async function deleteCopies(prefix: string, keepUnsaved: boolean): Promise<void> {
   try {
-    if (!keepUnsaved) for (const key of storedKeys(prefix)) localStorage.removeItem(key)
+    if (!keepUnsaved) for (const key of storedKeys(prefix)) deviceStorage().removeItem(key)
     const kept = unsavedCopies(prefix)
     for (const { name } of await indexedDB.databases())
       if (name?.startsWith(prefix) && !kept.includes(name)) indexedDB.deleteDatabase(name)

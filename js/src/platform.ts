@@ -12,6 +12,15 @@ export const isAndroid = (): boolean => false
 /** Whether the program belongs to one user. A server that renders pages has many. */
 export const hasOneUser = (): boolean => !!globalThis.document
 
+/**
+ * Returns the device's `localStorage`, and throws if it has none. Node and Deno have a global of
+ * that name, but no `window`. Their storage is left alone, as all users of a server would share it.
+ */
+export const deviceStorage = (): Storage => window.localStorage
+
+/** Returns the tab's `sessionStorage`, and throws as {@link deviceStorage} does. */
+export const tabStorage = (): Storage => window.sessionStorage
+
 /** Whether the application is out of the user's sight. */
 export const isHidden = (): boolean => globalThis.document?.visibilityState === 'hidden'
 

@@ -4,6 +4,7 @@ import { type LocalOptions, local, type OutboxStorage } from '../src/local/index
 import type { Shape } from '../src/socket/frames.js'
 import { type FakeSocket, settle, World } from './fake.js'
 import { sumOf } from './table.js'
+import { stubLocalStorage } from './web-storage.js'
 
 export type Issue = { id: number; project: number; state: number; version: number }
 export type Filter = Partial<Issue> & { limit?: number }
@@ -111,7 +112,7 @@ export class Device {
 
   constructor() {
     for (let id = 0; id < 12; id++) this.rows.set(id, { id, project: id % 2, state: 0, version: 0 })
-    vi.stubGlobal('localStorage', this.localStorage)
+    stubLocalStorage(this.localStorage)
     vi.stubGlobal('addEventListener', () => {})
     vi.stubGlobal('fetch', this.#fetch)
     onTestFinished(() => {

@@ -15,6 +15,7 @@ import { memoryOutbox } from './outbox.js'
 import { generator } from './random.js'
 import { Table } from './table.js'
 import { expectFast, sized, SPEED, testSeed } from './settings.js'
+import { stubLocalStorage } from './web-storage.js'
 
 let warned: ReturnType<typeof vi.spyOn>
 beforeEach(() => {
@@ -70,7 +71,7 @@ function device() {
   const backend = new Backend()
   const texts = new Map<string, string>()
   const names: Record<string, string> = {}
-  vi.stubGlobal('localStorage', names)
+  stubLocalStorage(names)
   const storage: OutboxStorage = { get: (key) => texts.get(key), set: (key, text) => texts.set(key, text), delete: (key) => texts.delete(key), keys: () => [...texts.keys()] }
   function page(token: string | (() => string), options: LocalOptions = {}) {
     const world = new World({ token: typeof token === 'string' ? () => token : token, local: local({ storage, persist: true, mutations: [edit], ...options }) })
@@ -1149,7 +1150,6 @@ describe('what a page writes', () => {
 
   // Shows L29.
   it('lists that somebody saw last are there when the next page subscribes; others a little later, or not at all', async () => {
-    vi.stubGlobal('window', new EventTarget())
     vi.stubGlobal('addEventListener', () => {})
     const look = (visibilityState: string) => Object.assign(document, { visibilityState }).dispatchEvent(new Event('visibilitychange'))
     const { page, names, storage } = device()

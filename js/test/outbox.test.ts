@@ -5,6 +5,7 @@ import { createOutbox } from '../src/local/outbox.js'
 import type { Outbox, OutboxOptions, OutboxStorage, Outcome, Write } from '../src/local/write.js'
 import { seeded } from '../src/testing/clock.js'
 import { LONG, sized } from './settings.js'
+import { stubLocalStorage } from './web-storage.js'
 
 beforeEach(() => void vi.useFakeTimers({ now: 1_800_000_000_000 }))
 afterEach(() => void vi.useRealTimers())
@@ -507,7 +508,7 @@ describe('the end of a page', () => {
         return Reflect.set(texts, key, text)
       },
     })
-    vi.stubGlobal('localStorage', texts)
+    stubLocalStorage(texts)
     onTestFinished(() => void vi.unstubAllGlobals())
     return { texts, left: () => Object.values(texts).map((text) => names(JSON.parse(text) as Write[])) }
   }
@@ -568,7 +569,7 @@ describe('the end of a page', () => {
     // Firefox runs other tasks meanwhile.
     let tasks = [() => outbox.add(write('b')), () => outbox.cancel(key), () => outbox.add(write('c'))]
     const busy = () => void tasks.shift()?.()
-    vi.stubGlobal('localStorage', new Proxy(texts, {
+    stubLocalStorage(new Proxy(texts, {
       set: (texts, key, text: string) => (busy(), Reflect.set(texts, key, text)),
       ownKeys: (texts) => (busy(), Reflect.ownKeys(texts)),
       deleteProperty: (texts, key) => (busy(), Reflect.deleteProperty(texts, key)),
@@ -703,7 +704,7 @@ describe('the end of a page', () => {
       const forbid = () => {
         throw new DOMException('no', 'SecurityError')
       }
-      vi.stubGlobal('localStorage', new Proxy({}, { get: forbid, ownKeys: forbid }))
+      stubLocalStorage(new Proxy({}, { get: forbid, ownKeys: forbid }))
       return keys()
     })
     const { outbox, sent } = page(undefined, { storage })

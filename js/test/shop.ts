@@ -3,6 +3,7 @@ import { defineMutation, type Writing } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
 import { type FakeSocket, problemResponse, World } from './fake.js'
 import { sumOf } from './table.js'
+import { stubLocalStorage } from './web-storage.js'
 
 const line = { of: 'line', key: ['ord', 'item'] }
 export const addOrder = defineMutation<Columns, Columns>('addOrder', {
@@ -94,7 +95,7 @@ export class Shop {
   #serial = 0
 
   constructor() {
-    vi.stubGlobal('localStorage', {})
+    stubLocalStorage({})
     vi.stubGlobal('fetch', this.#fetch)
     onTestFinished(() => void vi.unstubAllGlobals())
   }

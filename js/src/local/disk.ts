@@ -1,3 +1,4 @@
+import { deviceStorage } from '../platform.js'
 import { createTimer } from '../socket/timer.js'
 import type { OutboxStorage } from './write.js'
 
@@ -196,7 +197,7 @@ function keyed(storage: OutboxStorage, name: string): Disk {
 /** What a page has left for the next one under a name, without waiting. */
 export function recalled(name: string): readonly unknown[] {
   try {
-    const left = JSON.parse(localStorage[name] as string) as unknown
+    const left = JSON.parse(deviceStorage()[name] as string) as unknown
     if (Array.isArray(left)) return left
   } catch {
     // There is no storage, or the browser forbids it.
@@ -210,7 +211,7 @@ export function recalled(name: string): readonly unknown[] {
  */
 export function leftFor(user: string): readonly (readonly [string, string])[] {
   try {
-    return Object.keys(localStorage).flatMap((name) => (name.slice(name.indexOf(' ') + 1) === user ? [[name, localStorage[name] as string]] : []))
+    return Object.keys(deviceStorage()).flatMap((name) => (name.slice(name.indexOf(' ') + 1) === user ? [[name, deviceStorage()[name] as string]] : []))
   } catch {
     return []
   }
@@ -219,8 +220,8 @@ export function leftFor(user: string): readonly (readonly [string, string])[] {
 /** Keeps a text for the next page, or nothing. Returns whether there was room. */
 export function kept(name: string, text?: string): boolean {
   try {
-    if (text) localStorage[name] = text
-    else delete localStorage[name]
+    if (text) deviceStorage()[name] = text
+    else delete deviceStorage()[name]
     return true
   } catch {
     return false

@@ -1,4 +1,5 @@
 import type { LinkedClient } from '../client.js'
+import { deviceStorage, tabStorage } from '../platform.js'
 import { checksum } from '../query/checksum.js'
 import type { Connection } from '../socket/connection.js'
 import { claimsOf, type Fingerprint, payloadOf } from '../socket/identity.js'
@@ -74,8 +75,9 @@ export class Identity {
     this.#firstPerson = this.#connection._person
     // Earlier clients stored only the user, with their persisted queries.
     const [user] = recalled(`tidewire ${url}`)
-    const device = parse(tolerant(() => localStorage[this.#key])) ?? (typeof user === 'string' ? { user } : undefined)
-    const tab = parse(tolerant(() => sessionStorage[this.#key]))
+    const device =
+      parse(tolerant(() => deviceStorage()[this.#key])) ?? (typeof user === 'string' ? { user } : undefined)
+    const tab = parse(tolerant(() => tabStorage()[this.#key]))
     this._last = device && (tab ?? device)
     if (!device && options.storage) this.#load(loaded).catch(() => {})
   }
@@ -195,7 +197,7 @@ export class Identity {
     this._last = author
     const key = this.#key
     const text = author?.user ? JSON.stringify(author) : undefined
-    tolerant(() => (text ? sessionStorage.setItem(key, text) : sessionStorage.removeItem(key)))
+    tolerant(() => (text ? tabStorage().setItem(key, text) : tabStorage().removeItem(key)))
     if (kept(key, text)) return
     const storage = storageOf(this.#options)
     Promise.resolve(tolerant(() => (text ? storage?.set(key, text) : storage?.delete(key)))).catch(() => {})

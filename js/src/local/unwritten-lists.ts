@@ -1,4 +1,5 @@
 import { storedKeys } from '../document-copies.js'
+import { deviceStorage } from '../platform.js'
 import { type DiskOptions, kept, recalled, stringify } from './disk.js'
 import type { CachedList } from './stored-list.js'
 
@@ -43,7 +44,7 @@ export class UnwrittenLists {
     kept(this.#prefix + key)
     const text = list && list.rows.length <= MAX_ROWS && stringify([list, liveAt])
     if (!text) return
-    const used = storedKeys(this.#prefix).reduce((sum, name) => sum + String(localStorage[name]).length, 0)
+    const used = storedKeys(this.#prefix).reduce((sum, name) => sum + String(deviceStorage()[name]).length, 0)
     if (used + text.length <= MAX_TEXT) kept(this.#prefix + key, text)
   }
 

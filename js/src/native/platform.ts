@@ -15,6 +15,11 @@ export const isAndroid: typeof Platform.isAndroid = () => {
 
 export const hasOneUser: typeof Platform.hasOneUser = () => true
 
+// React Native has these globals only if the application installs them.
+export const deviceStorage: typeof Platform.deviceStorage = () => localStorage
+
+export const tabStorage: typeof Platform.tabStorage = () => sessionStorage
+
 export const isHidden: typeof Platform.isHidden = () => AppState.currentState === 'background'
 
 function onState(wanted: 'active' | 'background', listener: () => void): () => void {

@@ -3,6 +3,7 @@
  * that document. It is in `localStorage`, so that it is known before a copy is opened.
  */
 import { kept } from '../local/disk.js'
+import { deviceStorage } from '../platform.js'
 import { checksum } from '../query/checksum.js'
 import type { Copy } from './copies.js'
 
@@ -29,8 +30,8 @@ export function noteConfirmation(copy: Copy): void {
 /** Returns the time, or 0 if none can be stored. A document without one gets the present time. */
 export function lastConfirmation(copy: Copy): number {
   try {
-    if (!localStorage.getItem(keyOf(copy))) noteConfirmation(copy)
-    return Number(localStorage.getItem(keyOf(copy))) || 0
+    if (!deviceStorage().getItem(keyOf(copy))) noteConfirmation(copy)
+    return Number(deviceStorage().getItem(keyOf(copy))) || 0
   } catch {
     return 0
   }

@@ -1,5 +1,6 @@
 import { storedKeys } from '../document-copies.js'
 import { kept } from '../local/disk.js'
+import { deviceStorage } from '../platform.js'
 
 /**
  * One copy of a document on the device. Each version of the editor has its own, so that an older
@@ -29,7 +30,7 @@ const serialKey = (copy: Copy) => databaseOf({ ...copy, serial: 0 })
 
 export function serialInUse(copy: Copy): number {
   try {
-    return Number(localStorage.getItem(serialKey(copy)))
+    return Number(deviceStorage().getItem(serialKey(copy)))
   } catch {
     return 0
   }
@@ -59,7 +60,7 @@ export async function listCopies(prefix: string): Promise<Copy[]> {
 export function deleteCopy(copy: Copy): void {
   const database = databaseOf(copy)
   try {
-    for (const key of storedKeys(`${database}\t`)) localStorage.removeItem(key)
+    for (const key of storedKeys(`${database}\t`)) deviceStorage().removeItem(key)
     indexedDB.deleteDatabase(database)
   } catch {
     // There is no storage, or the browser forbids it.

@@ -1,5 +1,6 @@
 import { storedKeys, unsavedCopies } from '../document-copies.js'
 import { kept } from '../local/disk.js'
+import { deviceStorage } from '../platform.js'
 import type { Backoff } from '../socket/backoff.js'
 import { createTimer } from '../socket/timer.js'
 import { ageOf, confirmationsOf, DAY_MS, lastConfirmation } from './confirmation.js'
@@ -119,7 +120,7 @@ export class Courier {
 
   #lastCheck(): number[] {
     const { prefix } = this.#options
-    return storedKeys(prefix).includes(prefix) ? String(localStorage.getItem(prefix)).split(' ').map(Number) : []
+    return storedKeys(prefix).includes(prefix) ? String(deviceStorage().getItem(prefix)).split(' ').map(Number) : []
   }
 
   /** Returns how many have failed. */

@@ -1,5 +1,6 @@
 import { storedKeys } from '../document-copies.js'
 import { kept } from '../local/disk.js'
+import { deviceStorage } from '../platform.js'
 
 /** The values of some marks at one moment, by key. */
 export type MarkValues = ReadonlyMap<string, string | null>
@@ -41,7 +42,7 @@ export class UnsavedMarks {
   /** Returns the present marks of other tabs. */
   refresh(): MarkValues {
     const keys = storedKeys(this.#prefix).filter((key) => key !== this.#own)
-    this.#others = new Map(keys.map((key) => [key, localStorage.getItem(key)]))
+    this.#others = new Map(keys.map((key) => [key, deviceStorage().getItem(key)]))
     return this.#others
   }
 
