@@ -73,18 +73,26 @@ queries:
     entity: workspace
     order: name
     include:
+      total: {count: conversation, by: organization_id}
       conversations:
         many: conversation
         by: organization_id
         order: id DESC
         limit: 50
-        include:
+        include: &unread
           unread:
             count: message
             by: chat
             where: >-
               author <> $actor.id AND NOT EXISTS (SELECT 1 FROM markers m WHERE m.user_id = $actor.id
               AND m.conversation_id = messages.chat AND m.seen >= messages.created_at)
+    guard: authenticated
+  - name: allConversations
+    entity: conversation
+    where: organization_id = $workspace
+    order: id DESC
+    page: {size: 100}
+    include: *unread
     guard: authenticated
   - {name: conversation, entity: conversation, where: id = $id, guard: authenticated}
   - name: messages

@@ -1,4 +1,4 @@
-import { execFile, execFileSync, spawn } from 'node:child_process'
+import { type ChildProcessWithoutNullStreams, execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { appendFileSync, chmodSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -24,6 +24,8 @@ const DESKTOP = { width: 1280, height: 760 }
 const PHONE = { width: 390, height: 760 }
 const cleanups: (() => unknown)[] = []
 let browser: Browser
+let application: ChildProcessWithoutNullStreams
+let databaseUrl: string
 let site: string
 let output = ''
 let env: NodeJS.ProcessEnv
@@ -40,11 +42,12 @@ beforeAll(async () => {
     `${proxyTo(`http://127.0.0.1:${tidewire}`).replace('location / ', 'location /v1/ ')}
     error_log stderr crit;
     location = /ready { return 204; }
-    location / { proxy_pass http://127.0.0.1:${next}; proxy_set_header Host $http_host; }`,
+    location / { proxy_pass http://localhost:${next}; proxy_set_header Host $http_host; }`,
     '/ready',
   )
   cleanups.push(nginx.stop)
   site = nginx.url
+  databaseUrl = `postgres://postgres@127.0.0.1:${database}/postgres`
   env = {
     ...process.env,
     NODE_ENV: 'production',
@@ -57,7 +60,7 @@ beforeAll(async () => {
     TIDEWIRE_TIMING_PRESENCE_GRACE: '1s',
     TIDEWIRE_TIMING_DRAIN_WINDOW: '0s',
   }
-  const application = spawn(process.execPath, ['dev/start.mjs', '--production'], { cwd: root, env })
+  application = spawn(process.execPath, ['dev/start.mjs', '--production'], { cwd: root, env, detached: true })
   const ended = once(application, 'exit')
   cleanups.push(() => application.kill() && ended)
   for (const stream of [application.stdout, application.stderr]) stream.on('data', (data: Buffer) => (output += data))
@@ -74,7 +77,7 @@ beforeAll(async () => {
     cwd: root,
     env: {
       ...env,
-      DATABASE_URL: `postgres://postgres@127.0.0.1:${database}/postgres`,
+      DATABASE_URL: databaseUrl,
       TIDEWIRE_KEY: 'k'.repeat(32),
       APP_SECRET: 's'.repeat(32),
       GUEST_SECRET: 'g'.repeat(32),
@@ -476,3 +479,28 @@ it.each(Object.entries<Habits>(PROXIES))(
     expect(errors).toEqual([])
   },
 )
+
+it('reaches every conversation from the sidebar', { timeout: SLOW }, async () => {
+  const page = await signUp('Di', [])
+  onTestFinished(() => page.context().close())
+  await enter(page, 'Workspace name', 'Archive')
+  await page.getByLabel('New conversation').waitFor()
+  const insert = `INSERT INTO conversations (id, organization_id, title)
+    SELECT gen_random_uuid(), id, 'Topic ' || n FROM organizations, generate_series(1, 101) n WHERE name = 'Archive'`
+  execFileSync('psql', [databaseUrl, '-c', insert])
+  for (const count of [50, 100]) {
+    await shows(page, 'nav a:has(span)').toHaveLength(count)
+    await press(page, 'Show older')
+  }
+  await shows(page, 'nav a:has(span)').toHaveLength(101)
+  await shows(page, 'nav button').toEqual([])
+})
+
+// This test is the last, because it ends the application.
+it('prints its address with localhost, and stops at Ctrl-C without errors', async () => {
+  expect(output).toContain(`http://localhost:${env.PORT}`)
+  output = ''
+  process.kill(-(application.pid as number), 'SIGINT')
+  await once(application, 'close')
+  expect(output).not.toMatch(/FATAL|^\s+at /m)
+})

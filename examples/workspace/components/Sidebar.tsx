@@ -5,9 +5,9 @@ import { usePathname, useRouter } from 'next/navigation'
 import { type ReactNode, useEffect, useState } from 'react'
 import type { InitialRows } from 'tidewire'
 import { local } from 'tidewire/local'
-import { useConnection, useLiveQuery, useMutation } from 'tidewire/react'
+import { useConnection, useLiveQuery, useMutation, usePagedQuery } from 'tidewire/react'
 import { saveDocuments } from 'tidewire/yjs'
-import { startConversation, type WorkspacesRow, workspaces } from '@/tidewire.gen'
+import { allConversations, startConversation, type WorkspacesRow, workspaces } from '@/tidewire.gen'
 import { Avatar } from './Avatar'
 import { authClient, client, type User } from './client'
 
@@ -34,10 +34,15 @@ function unreadIn(conversations: WorkspacesRow['conversations'], path: string): 
   return others.reduce((sum, { unread }) => sum + unread, 0)
 }
 
-function Workspace({ id, name, conversations }: WorkspacesRow) {
+function Workspace({ id, name, total, conversations }: WorkspacesRow) {
   const router = useRouter()
   const path = usePathname()
   const start = useMutation(startConversation)
+  // A workspace comes with its newest conversations. The paginated list replaces them on request.
+  const [isExpanded, setExpanded] = useState(false)
+  const all = usePagedQuery(isExpanded ? allConversations({ workspace: id }) : null)
+  const shown = all.rows.length > 0 ? all.rows : conversations
+  const hasOlder = all.rows.length > 0 ? all.hasMore : total > conversations.length
 
   function create(form: FormData) {
     const conversation = local.id()
@@ -54,12 +59,22 @@ function Workspace({ id, name, conversations }: WorkspacesRow) {
         <h2>{name}</h2>
         <NavLink href={`/w/${id}`}>People</NavLink>
       </header>
-      {conversations.map((conversation) => (
+      {all.hasPrevious && (
+        <button type="button" className="plain" onClick={all.loadPrevious}>
+          Show newer
+        </button>
+      )}
+      {shown.map((conversation) => (
         <NavLink key={conversation.id} href={`/c/${conversation.id}`}>
           <span>{conversation.title}</span>
           <Unread count={unreadIn([conversation], path)} />
         </NavLink>
       ))}
+      {hasOlder && (
+        <button type="button" className="plain" onClick={isExpanded ? all.loadMore : () => setExpanded(true)}>
+          Show older
+        </button>
+      )}
       <form action={create}>
         <input name="title" aria-label="New conversation" placeholder="+ New conversation" maxLength={80} required />
       </form>

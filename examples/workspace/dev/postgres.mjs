@@ -26,8 +26,9 @@ function serverUser() {
  * trusts every local connection.
  * @param {string} folder
  * @param {number} port
+ * @param {{ detached?: boolean }} options A detached server does not get the terminal's Ctrl-C.
  */
-export function startPostgres(folder, port) {
+export function startPostgres(folder, port, { detached } = {}) {
   const user = serverUser()
   if (!existsSync(join(folder, 'PG_VERSION'))) {
     mkdirSync(folder, { recursive: true })
@@ -36,7 +37,7 @@ export function startPostgres(folder, port) {
   }
   const settings = [`port=${port}`, 'listen_addresses=127.0.0.1', 'unix_socket_directories=', 'wal_level=logical']
   const flags = [...settings, 'log_min_messages=fatal'].flatMap((setting) => ['-c', setting])
-  return spawn(program('postgres'), ['-D', folder, ...flags], { ...user, stdio: 'inherit' })
+  return spawn(program('postgres'), ['-D', folder, ...flags], { ...user, detached, stdio: 'inherit' })
 }
 
 /** @param {string} url */

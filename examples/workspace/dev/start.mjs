@@ -2,6 +2,7 @@
 // With --production, it builds the application first.
 import { execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { startPostgres, waitForDatabase } from './postgres.mjs'
@@ -23,8 +24,15 @@ function secret(name) {
 /** @type {import('node:child_process').ChildProcess[]} */
 const children = []
 
-function stop() {
-  for (const child of children) child.kill('SIGINT')
+/** Stops PostgreSQL last, because the others report errors if they lose their connections. */
+async function stop() {
+  const exits = []
+  for (const child of children.filter((child) => child !== database)) {
+    const wasRunning = child.kill('SIGINT')
+    if (wasRunning) exits.push(once(child, 'exit'))
+  }
+  await Promise.all(exits)
+  database.kill('SIGINT')
 }
 
 /** @param {import('node:child_process').ChildProcess} child */
@@ -36,7 +44,6 @@ function supervise(child) {
   })
 }
 
-for (const event of ['SIGINT', 'SIGTERM', 'exit']) process.on(event, stop)
 mkdirSync('.data', { recursive: true })
 env.SITE_URL ??= `http://localhost:${port}`
 env.TIDEWIRE_ADDR ??= '127.0.0.1:8080'
@@ -49,10 +56,17 @@ env.BETTER_AUTH_SECRET ??= secret('auth')
 const databasePort = Number(env.DATABASE_PORT ?? 5433)
 // An exported DATABASE_URL probably belongs to another project, and drizzle-kit would drop its tables.
 env.DATABASE_URL = `postgres://postgres@127.0.0.1:${databasePort}/postgres?sslmode=disable`
-supervise(startPostgres(resolve('.data/postgres'), databasePort))
+const database = startPostgres(resolve('.data/postgres'), databasePort, { detached: true })
+supervise(database)
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, stop)
+// After an uncaught error, there is no time to wait for anything.
+process.on('exit', () => {
+  for (const child of children) child.kill('SIGINT')
+})
 await waitForDatabase(env.DATABASE_URL)
 
 execFileSync('drizzle-kit', ['push'], { stdio: 'inherit' })
 if (production) execFileSync('next', ['build'], { stdio: 'inherit' })
 supervise(spawn('tidewire', ['serve'], { stdio: 'inherit' }))
-supervise(spawn('next', [production ? 'start' : 'dev', '-H', '127.0.0.1', '-p', port], { stdio: 'inherit' }))
+// Next.js prints this host, and signing in works only at the origin of SITE_URL.
+supervise(spawn('next', [production ? 'start' : 'dev', '-H', 'localhost', '-p', port], { stdio: 'inherit' }))
