@@ -1,6 +1,6 @@
 <script lang="ts">
   import { useLiveQuery, useMessages, useMutation, usePresence } from 'tidewire/svelte'
-  import { addCard, cards, chat } from '$lib/tidewire'
+  import { addCard, cards, chat } from '#lib/tidewire.ts'
 
   const { data } = $props()
   const room = chat({ room: 'general' })
