@@ -14,6 +14,8 @@ module.exports = mergeConfig(getDefaultConfig(__dirname), {
     useWatchman: false,
     resolveRequest(context, name, platform) {
       if (PEERS.includes(name)) return { type: 'empty' }
+      // Without this native module, every feature flag has its default.
+      if (name === './specs/NativeReactNativeFeatureFlags') return { type: 'empty' }
       const isProvided = PROVIDED.includes(name) || name === './NativeBlobModule'
       if (isProvided) return { type: 'sourceFile', filePath: `${__dirname}/provided/${name.split('/').pop()}.js` }
       return context.resolveRequest(context, name, platform)
