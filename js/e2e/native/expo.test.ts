@@ -21,7 +21,7 @@ it.runIf(LONG)('expo export builds the starter for Android and iOS', () => {
   for (const platform of ['android', 'ios']) {
     const { bundle } = fileMetadata[platform]
     expect(bundle).toMatch(/\.hbc$/)
-    // Only the native build has this warning.
-    expect(readFileSync(join(cwd, 'dist', bundle)).includes('will not survive a restart')).toBe(true)
+    // Only the native build has this error.
+    expect(readFileSync(join(cwd, 'dist', bundle)).includes('would lose queued writes')).toBe(true)
   }
 })
