@@ -29,7 +29,8 @@ export interface Surroundings {
 export function runPrinted(code: string, { given = {}, modules = {} }: Surroundings = {}): Promise<any> {
   const declared = [...code.matchAll(/^(?:const|function) (?:\{ )?(\w+)/gm)].map(([, name]) => name)
   const body = `{\n${toCommonJs(code)}\nreturn { ...exports, ${declared.join()} }\n}`
-  const require = (name: string) => ({ ...(MODULES[name] as Names), ...modules[name] })
+  // Without __esModule, a default import would get the whole module.
+  const require = (name: string) => ({ __esModule: true, ...(MODULES[name] as Names), ...modules[name] })
   return new AsyncFunction('require', 'exports', ...Object.keys(given), body)(require, {}, ...Object.values(given))
 }
 

@@ -39,7 +39,7 @@ export const onVisibilityChange: typeof Platform.onVisibilityChange = (listener)
 
 export const onLeave: typeof Platform.onLeave = (listener) => onState('background', listener)
 
-// The signals of React Native have no reason.
+// In older versions of React Native, signals have no reason.
 export const abortReason: typeof Platform.abortReason = (signal) =>
   signal?.reason ?? Object.assign(new Error('The operation was aborted'), { name: 'AbortError' })
 
