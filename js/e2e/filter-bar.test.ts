@@ -97,6 +97,8 @@ it('a typed price, a cleared field and a dragged slider each show what the datab
   const tab = await browser.newPage()
   const problems = troubles(tab)
   const { sent } = record(tab)
+  // A connection's subscriptions end with it, so only the frames of the latest one count.
+  tab.on('websocket', () => sent.splice(0))
   const shown = () => tab.locator('p').innerText()
   await tab.goto(`${site.url}/page`)
   await expect.poll(shown).toBe(expected('TRUE'))
@@ -123,8 +125,9 @@ it('a typed price, a cleared field and a dragged slider each show what the datab
   const weight = Number(await slider.inputValue())
   expect(weight).toBeGreaterThan(200)
   await expect.poll(shown).toBe(expected(`weight >= ${weight}`))
-  const open = () => sent.reduce((n, { type }) => n + Number(type === 'subscribe') - Number(type === 'unsubscribe'), 0)
-  await expect.poll(open).toBe(2)
+  // A query may repeat its subscribe, as after a rate limit, so the last frame of each sid decides.
+  const lastFrames = () => new Map(sent.map(({ sid, type }) => [sid, type]))
+  await expect.poll(() => [...lastFrames().values()].filter((type) => type === 'subscribe')).toHaveLength(2)
 
   postgres.sql('UPDATE orders SET weight = 299 WHERE id = 1')
   await expect.poll(shown).toBe(expected(`weight >= ${weight}`))
