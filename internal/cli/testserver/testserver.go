@@ -178,7 +178,7 @@ func isolate(cfg *config.Config, appURL string) {
 	defaults := config.Defaults()
 	cfg.TLS = config.TLS{}
 	cfg.AllowedOrigins = []string{"http://localhost:*", "http://127.0.0.1:*"} // of jsdom, for example
-	cfg.HTTPFallback = true                                                   // A test may choose any transport.
+	cfg.HTTPFallback = true                                                   // Assertions use HTTP streaming.
 	cfg.Auth = config.Auth{Anonymous: cfg.Auth.Anonymous, TenantClaim: cfg.Auth.TenantClaim, OptionalClaims: cfg.Auth.OptionalClaims}
 	cfg.BackendKeys = []config.Key{{Name: "test", Key: config.Secret(rand.Text()), Role: "admin"}}
 	cfg.App.URL = appURL

@@ -31,7 +31,9 @@ export function createActorClient(
   const encoded = Buffer.from(JSON.stringify(actor)).toString('base64url')
   const token = actor.id === null ? undefined : `${facts.secret}.${encoded}`
   const options: ClientOptions = { transports: ['websocket'], ...more, url: `${facts.url}/v1/socket`, token }
-  const attempts = new Attempts(server, facts, options, token, new Explainer(facts, actor))
+  // A WebSocket hides why its handshake failed, so a denial would look like a network failure.
+  const probing: ClientOptions = { ...options, transports: more.transports ?? ['stream'] }
+  const attempts = new Attempts(server, facts, probing, token, new Explainer(facts, actor))
 
   function attempt(action: Action, detail: unknown): Promise<Outcome> {
     if (typeof action !== 'object') {
@@ -57,7 +59,7 @@ export function createActorClient(
     expectDenied: (action: Action, detail?: unknown) => expect('denied', action, detail),
     async read(query, { signal } = {}) {
       const ref: QueryRef<unknown> = typeof query === 'string' ? { query } : query
-      const { _rows: rows } = await readNow(options, ref, signal)
+      const { _rows: rows } = await readNow(probing, ref, signal)
       return (ref._names?.row.shown(rows) ?? rows) as never
     },
   }
