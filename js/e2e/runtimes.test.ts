@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync } from 'node:fs'
+import { mkdtempSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, inject, it } from 'vitest'
@@ -26,9 +26,9 @@ describe.runIf(process.env['TIDEWIRE_TEST_LONG'] === '1')('the package in other 
   it.for(NAMES)('%s passes the suite without tabs, and runs a program with its own WebSocket to the end', async (name) => {
     const [program, ...args] = found[name]
     const run = (...more: string[]) => execFileSync(program, [...args, ...more], { cwd: js, encoding: 'utf8', stdio: 'pipe', timeout: 240_000 })
-    const output = run('node_modules/vitest/vitest.mjs', 'run', '--reporter=json', ...SUITES.map((suite) => `test/${suite}.`))
-    // The seed is printed before the report.
-    const { numTotalTests, numFailedTests, success } = JSON.parse(output.slice(output.indexOf('{'))) as Record<string, unknown>
+    const report = join(inject('folder'), `${name}-report.json`)
+    run('node_modules/vitest/vitest.mjs', 'run', '--reporter=json', `--outputFile=${report}`, ...SUITES.map((suite) => `test/${suite}.`))
+    const { numTotalTests, numFailedTests, success } = JSON.parse(readFileSync(report, 'utf8')) as Record<string, unknown>
     expect([numFailedTests, success]).toEqual([0, true])
     expect(numTotalTests).toBeGreaterThan(300)
 
