@@ -23,7 +23,7 @@ var (
 	// MaxAlign bounds how long one subscription pauses results, which other clients may share.
 	MaxAlign = &Deadline{usual: 100 * time.Millisecond}
 	// OpeningPlace bounds how long the read of a subscription keeps later ones waiting.
-	OpeningPlace = &Deadline{usual: time.Second}
+	OpeningPlace = &Deadline{usual: 3 * time.Second}
 	// OldRows bounds how long an open write reads the old versions of its rows.
 	OldRows = &Deadline{usual: time.Second}
 	// NewRows bounds how long an open write asks which queries show its rows.

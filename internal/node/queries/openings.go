@@ -9,7 +9,7 @@ import (
 
 // openingPlaces is how many subscriptions are read at a time. That is enough for each statement to
 // serve many of them.
-const openingPlaces = 1000
+const openingPlaces = 500
 
 // openings begins the reads of subscriptions in the order of their arrival. After a restart, the
 // first users thus get whole screens while the last still wait, in place of all getting their
