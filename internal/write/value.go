@@ -3,6 +3,7 @@ package write
 import (
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +16,11 @@ func valueOf(t row.Type, raw json.RawMessage) (row.Value, error) {
 	if isDynamic(t) && t.Kind == row.JSON && len(raw) > 0 && strings.IndexByte(`"tf{`, raw[0]) >= 0 &&
 		!isTagged(raw, "$bytes", "$int", "$text") {
 		return row.TextValue(string(raw)), nil // SQLite keeps JSON as text, also that of a text
+	}
+	if isDynamic(t) && t.Kind == row.JSON {
+		if n, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
+			return row.IntValue(n), nil // A float would round one beyond 2^53.
+		}
 	}
 	if t.Kind != row.Array || t.Elem == nil || len(raw) == 0 || raw[0] != '[' {
 		return scalarOf(t, raw)
