@@ -73,7 +73,6 @@ queries:
     entity: workspace
     order: name
     include:
-      total: {count: conversation, by: organization_id}
       conversations:
         many: conversation
         by: organization_id

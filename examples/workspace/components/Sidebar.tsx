@@ -34,7 +34,10 @@ function unreadIn(conversations: WorkspacesRow['conversations'], path: string): 
   return others.reduce((sum, { unread }) => sum + unread, 0)
 }
 
-function Workspace({ id, name, total, conversations }: WorkspacesRow) {
+/** How many conversations come with a workspace: the limit in tidewire.yaml. */
+const NEWEST = 50
+
+function Workspace({ id, name, conversations }: WorkspacesRow) {
   const router = useRouter()
   const path = usePathname()
   const start = useMutation(startConversation)
@@ -42,7 +45,7 @@ function Workspace({ id, name, total, conversations }: WorkspacesRow) {
   const [isExpanded, setExpanded] = useState(false)
   const all = usePagedQuery(isExpanded ? allConversations({ workspace: id }) : null)
   const shown = all.rows.length > 0 ? all.rows : conversations
-  const hasOlder = all.rows.length > 0 ? all.hasMore : total > conversations.length
+  const hasOlder = all.rows.length > 0 ? all.hasMore : conversations.length === NEWEST
 
   function create(form: FormData) {
     const conversation = local.id()
