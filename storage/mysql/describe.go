@@ -74,6 +74,27 @@ func (d *Database) describe(ctx context.Context, name string) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
+	return d.describeFrom(ctx, name, definition)
+}
+
+// describeFrom describes a table whose definition has been read. The catalog has no snapshots, so a
+// migration since then can look like a fault, such as a missing grant. It then starts over.
+func (d *Database) describeFrom(ctx context.Context, name, definition string) (*table, error) {
+	for {
+		t, err := d.describeAs(ctx, name, definition)
+		if err == nil {
+			return t, nil
+		}
+		present, readErr := d.definition(ctx, name)
+		if readErr != nil || present == definition {
+			return nil, err
+		}
+		definition = present
+	}
+}
+
+// describeAs reads from the catalog what the definition of a table does not say.
+func (d *Database) describeAs(ctx context.Context, name, definition string) (*table, error) {
 	rows, err := texts(ctx, d.pool, `SELECT table_name, table_type, engine, create_time
 		FROM information_schema.tables WHERE table_schema = database() AND table_name = ?`, name)
 	if err != nil {

@@ -19,3 +19,17 @@ func (d *Database) IsFollowing() bool { return d.feed.current() != nil }
 
 // LoadPause is how long a table that was created again stays unused.
 const LoadPause = loadPause
+
+// ColumnsDuring describes a table while a migration happens, and returns the number of its columns.
+func (d *Database) ColumnsDuring(ctx context.Context, name string, migrate func()) (int, error) {
+	definition, err := d.definition(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	migrate()
+	t, err := d.describeFrom(ctx, name, definition)
+	if err != nil {
+		return 0, err
+	}
+	return len(t.Columns), nil
+}
