@@ -8,16 +8,21 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/query"
 )
 
 // checkSharing makes sure that the trial tests gates where the rules allow them. A translated
 // policy also asks for a signed-in actor, so the labels give each actor a board of their own.
-// So does an input whose column takes different values for equal.
+// So does an input whose column takes different values for equal, and a project's rule that
+// only MySQL's collation can decide.
 func (tr *trial) checkSharing() {
 	shared := tr.e.Stats().Shared
 	tr.counts.SharedResults += shared
+	if tr.engine == row.MySQL && strings.Contains(tr.rules["project"], "title") {
+		return
+	}
 	for _, v := range tr.viewers {
 		seesBoard := tr.queries[v.query].Name == "board" && tr.expected(v, 0) != "[]"
 		if tr.shareable && !tr.sharesKeys && !tr.timed && tr.form == handWritten && tr.failing == nil && seesBoard && shared == 0 {
