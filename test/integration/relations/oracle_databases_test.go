@@ -85,14 +85,10 @@ func (tr *trial) copyToReference(db *database) *database {
 // insertsOf returns statements that give another database the rows of a table.
 func (db *database) insertsOf(table *row.Table) (statements []string) {
 	for _, r := range db.rows(table, query.Statement{SQL: "SELECT * FROM " + table.Table}) {
-		var literals []string
+		literals := slices.Repeat([]string{"NULL"}, len(r))
 		for i, v := range r {
-			switch {
-			case table.Columns[i].Name == "extra": // A disruption has failed before it dropped this.
-			case v.IsNull():
-				literals = append(literals, "NULL")
-			default:
-				literals = append(literals, sqltext.Literal(v.String()))
+			if !v.IsNull() {
+				literals[i] = sqltext.Literal(v.String())
 			}
 		}
 		statements = append(statements, "INSERT INTO "+table.Table+" VALUES ("+strings.Join(literals, ", ")+")")

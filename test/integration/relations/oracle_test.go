@@ -458,8 +458,9 @@ func (tr *trial) concurrentRound() {
 			}
 		})
 	}
-	tr.disrupt()
+	repair := tr.disrupt()
 	writers.Wait()
+	repair()
 	tr.settle()
 	tr.recordState(tr.db)
 	for _, v := range tr.present() {
@@ -470,8 +471,9 @@ func (tr *trial) concurrentRound() {
 	tr.compare(true)
 }
 
-// disrupt may do something after which the engine cannot trust what it holds.
-func (tr *trial) disrupt() {
+// disrupt may do something after which the engine cannot trust what it holds. repair
+// restores the schema, and must be called when nothing else writes.
+func (tr *trial) disrupt() (repair func()) {
 	table := pick(tr.Rand, slices.Concat(entityTables, junctionTables)...)
 	choices := []string{"SELECT 1", "ALTER TABLE " + table + " ADD extra integer; ALTER TABLE " + table + " DROP extra"}
 	if tr.engine == row.PostgreSQL {
@@ -482,7 +484,13 @@ func (tr *trial) disrupt() {
 	}
 	sql := pick(tr.Rand, choices...)
 	tr.transactions = append(tr.transactions, "-- concurrently, and may have failed: "+sql)
-	_ = tr.db.try(sql) // may deadlock
+	err := tr.db.try(sql) // may deadlock
+	return func() {
+		if err != nil && tr.engine == row.MySQL { // MySQL does not roll back the first ALTER TABLE.
+			tr.t.Logf("%s: %v", sql, err)
+			_ = tr.db.try("ALTER TABLE " + table + " DROP extra") // It fails if nothing was added.
+		}
+	}
 }
 
 func (tr *trial) present() []*viewer {
