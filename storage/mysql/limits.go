@@ -34,10 +34,10 @@ type limits struct{ lock, statement, idle time.Duration }
 func limitsOf(ctx context.Context) limits {
 	l := limits{lock: lockLimit, idle: lanes.IdleLimit(ctx)}
 	if _, hasDeadline := ctx.Deadline(); hasDeadline {
-		l.statement = l.idle
+		l.statement = lanes.TimeLimit(ctx)
 	}
 	if !lanes.WorkOf(ctx).IsRepeatable() { // The server gives up just before the client does.
-		l.lock = max(lockLimit, l.idle-lanes.IdleMargin)
+		l.lock = max(lockLimit, lanes.TimeLimit(ctx)-lanes.IdleMargin)
 	}
 	return l
 }

@@ -35,6 +35,9 @@ type Work struct {
 	Second bool
 	// Unprepared marks statements that the database should plan for their arguments.
 	Unprepared bool
+	// Declared marks a declared write. It runs no function of the application, so it never pauses
+	// for long between its statements.
+	Declared bool
 	// Setback is how the last attempt has ended. It is zero before the first.
 	Setback Setback
 }
@@ -43,16 +46,27 @@ type Work struct {
 func (w Work) IsRepeatable() bool { return w.Repeat == InPlace || w.Repeat == ByCaller }
 
 const (
-	// IdleMargin is what [IdleLimit] adds to the whole seconds that are left.
+	// IdleMargin is what [TimeLimit] adds to the whole seconds that are left.
 	IdleMargin = 2 * time.Second
 	// longestIdle applies without a deadline.
 	longestIdle = 5 * time.Minute
+	// declaredIdle is how long a frozen node can keep the locks of a declared write. The client's
+	// retry on another node waits for those locks.
+	declaredIdle = 15 * time.Second
 )
 
-// IdleLimit returns how long the database should let a transaction of this context stay idle. Its
-// locks then end soon after its deadline, even if this process freezes. The limit is in whole
-// seconds, so that it seldom differs from that of the connection's last transaction.
+// IdleLimit returns how long the database should let a transaction of this context stay idle, so
+// that its locks end even if this process freezes.
 func IdleLimit(ctx context.Context) time.Duration {
+	if WorkOf(ctx).Declared {
+		return min(TimeLimit(ctx), declaredIdle)
+	}
+	return TimeLimit(ctx)
+}
+
+// TimeLimit returns a time that ends soon after the deadline of a context. It is in whole seconds,
+// so that it seldom differs from that of the connection's last transaction.
+func TimeLimit(ctx context.Context) time.Duration {
 	deadline, hasDeadline := ctx.Deadline()
 	if !hasDeadline {
 		return longestIdle

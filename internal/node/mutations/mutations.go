@@ -131,7 +131,7 @@ type declared struct {
 // do runs the mutation for an actor whom its guard has admitted.
 func (d *declared) do(ctx context.Context, run mutation.Runner, c *mutation.Call, keep time.Duration) (mutation.Answer, error) {
 	if d.write != nil { // A function may have effects outside its transaction, and is not repeated.
-		ctx = lanes.With(ctx, lanes.Work{Repeat: d.write.Repeat()})
+		ctx = lanes.With(ctx, lanes.Work{Repeat: d.write.Repeat(), Declared: true})
 	}
 	if d.input != nil {
 		return d.doValidated(ctx, run, c, keep)
