@@ -1,6 +1,8 @@
 package queries
 
 import (
+	"container/list"
+	"context"
 	"sync"
 	"time"
 
@@ -13,16 +15,17 @@ const openingPlaces = 500
 
 // openings begins the reads of subscriptions in the order of their arrival. After a restart, the
 // first users thus get whole screens while the last still wait, in place of all getting their
-// cheapest query first. A subscription that waits has no goroutine, no entry and no deadline.
+// cheapest query first. A subscription that waits has no goroutine, no entry and no deadline. It
+// leaves the queue when it ends, so the limits on subscriptions also bound the queue.
 //
 // A read that lasts longer than [timing.OpeningPlace] is overdue, and gives up its place. While a
 // query has an overdue read, its further ones begin in their turn but take no place. So a slow or
-// blocked query does not keep the others waiting.
+// blocked query keeps the others waiting only until its first read is overdue.
 //
 // The zero value is ready, and safe for concurrent use.
 type openings struct {
 	mu      sync.Mutex // guards below, and the state of each opening
-	waiting []*opening
+	waiting list.List  // of *opening
 	placed  int
 	overdue map[string]int // by query
 }
@@ -32,8 +35,10 @@ type opening struct {
 	query string
 	// start begins the read without waiting for it, and has done called when it ends.
 	start func(done func())
-	state openingState
-	timer *time.Timer // of a placed one
+	// unwatch stops watching the context of one that waits. It is false if that has ended.
+	unwatch func() bool
+	state   openingState
+	timer   *time.Timer // of a placed one
 }
 
 // openingState has these transitions:
@@ -50,19 +55,28 @@ const (
 	openingFree // It counts for nothing.
 )
 
-// add calls start when it is the turn of a read. start is called with a lock held.
-func (all *openings) add(query string, start func(done func())) {
+// add calls start when it is the turn of a read, and drops the read if ctx ends before that. start
+// is called with a lock held.
+func (all *openings) add(ctx context.Context, query string, start func(done func())) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.waiting = append(all.waiting, &opening{query: query, start: start})
+	o := &opening{query: query, start: start}
+	queued := all.waiting.PushBack(o)
+	o.unwatch = context.AfterFunc(ctx, func() {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		all.waiting.Remove(queued) // This does nothing if its turn has just come.
+	})
 	all.advanceLocked()
 }
 
 func (all *openings) advanceLocked() {
-	for len(all.waiting) > 0 && all.placed < openingPlaces {
-		o := all.waiting[0]
-		all.waiting[0] = nil
-		all.waiting = all.waiting[1:]
+	for all.waiting.Len() > 0 && all.placed < openingPlaces {
+		o := all.waiting.Remove(all.waiting.Front()).(*opening)
+		isWanted := o.unwatch()
+		if !isWanted {
+			continue
+		}
 		o.state = openingFree
 		if all.overdue[o.query] == 0 {
 			o.state = openingPlaced

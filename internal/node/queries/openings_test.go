@@ -1,6 +1,7 @@
 package queries
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"testing"
@@ -20,11 +21,11 @@ type openingLog struct {
 	done  []func() // of begun
 }
 
-func (l *openingLog) add(query string, count int) {
+func (l *openingLog) add(ctx context.Context, query string, count int) {
 	for range count {
 		number := l.added
 		l.added++
-		l.openings.add(query, func(done func()) {
+		l.openings.add(ctx, query, func(done func()) {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			l.begun = append(l.begun, number)
@@ -57,8 +58,8 @@ func TestScreensOpenInTheOrderOfTheirArrival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l openingLog
 		for range openingPlaces {
-			l.add("inbox", 1)
-			l.add("people", 1)
+			l.add(t.Context(), "inbox", 1)
+			l.add(t.Context(), "people", 1)
 		}
 		l.expectBegun(t, openingPlaces)
 		l.end(0, 3)
@@ -72,16 +73,41 @@ func TestSlowQueriesLeaveThePlacesToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l openingLog
 		for range 3 * openingPlaces {
-			l.add("report", 1)
-			l.add("search", 1)
+			l.add(t.Context(), "report", 1)
+			l.add(t.Context(), "search", 1)
 		}
-		l.add("people", 1)
+		l.add(t.Context(), "people", 1)
 		l.expectBegun(t, openingPlaces)
 		time.Sleep(timing.OpeningPlace.Duration())
 		l.expectBegun(t, l.added)
 
 		l.end(0, l.added)
-		l.add("report", 2*openingPlaces) // It is not slow any more, and takes places again.
+		l.add(t.Context(), "report", 2*openingPlaces) // It is not slow any more, and takes places again.
 		l.expectBegun(t, l.added-openingPlaces)
 	})
+}
+
+func TestEndedSubscriptionsLeaveTheQueue(t *testing.T) {
+	for name, c := range map[string]struct{ before, ended, after, wantWaiting int }{
+		"all that wait":      {openingPlaces, 1000, 0, 0},
+		"between others":     {openingPlaces + 2, 1000, 3, 5},
+		"some that are read": {openingPlaces - 2, 1000, 3, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var l openingLog
+				ctx, cancel := context.WithCancel(t.Context())
+				l.add(t.Context(), "inbox", c.before)
+				l.add(ctx, "inbox", c.ended)
+				l.add(t.Context(), "inbox", c.after)
+				cancel()
+				l.expectBegun(t, openingPlaces)
+				if got := l.openings.waiting.Len(); got != c.wantWaiting {
+					t.Fatalf("%d wait, want %d", got, c.wantWaiting)
+				}
+				l.end(0, openingPlaces)
+				l.expectBegun(t, openingPlaces+c.wantWaiting)
+			})
+		})
+	}
 }

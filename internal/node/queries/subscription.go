@@ -226,15 +226,11 @@ func (s *subscription) read() {
 		start(func() {})
 		return
 	}
-	s.queries.openings.add(s.name, start)
+	s.queries.openings.add(ctx, s.name, start)
 }
 
 // acquire waits for the entry, calls done, and then has the lane enter it.
 func (s *subscription) acquire(ctx context.Context, actor json.RawMessage, done func()) {
-	if ctx.Err() != nil { // The subscription or the node has ended before its turn.
-		done()
-		return
-	}
 	e, err := s.queries.engine.AcquireFor(ctx, s.client.Share(), s.name, s.input, actor)
 	done()
 	if err == nil && len(e.Query().InnerTables()) > 0 {
