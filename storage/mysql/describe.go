@@ -70,18 +70,24 @@ func unfit(format string, args ...any) error {
 
 // describe reads the description of a table, without following it.
 func (d *Database) describe(ctx context.Context, name string) (*table, error) {
+	return d.describeWith(ctx, name, d.describeAs)
+}
+
+// describeAttempts is how often a table is described while migrations keep interfering.
+const describeAttempts = 5
+
+// describeWith reads the definition of a table, and passes it to describeAs. The catalog has no
+// snapshots, so a migration in between can look like a fault, such as a missing grant. It then
+// starts over, and fails with [feed.ErrAltered] after describeAttempts.
+func (d *Database) describeWith(
+	ctx context.Context, name string, describeAs func(ctx context.Context, name, definition string) (*table, error),
+) (*table, error) {
 	definition, err := d.definition(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return d.describeFrom(ctx, name, definition)
-}
-
-// describeFrom describes a table whose definition has been read. The catalog has no snapshots, so a
-// migration since then can look like a fault, such as a missing grant. It then starts over.
-func (d *Database) describeFrom(ctx context.Context, name, definition string) (*table, error) {
-	for {
-		t, err := d.describeAs(ctx, name, definition)
+	for range describeAttempts {
+		t, err := describeAs(ctx, name, definition)
 		if err == nil {
 			return t, nil
 		}
@@ -91,6 +97,8 @@ func (d *Database) describeFrom(ctx context.Context, name, definition string) (*
 		}
 		definition = present
 	}
+	return nil, fmt.Errorf("%w: the definition of %s changed during each of %d attempts to read it",
+		feed.ErrAltered, name, describeAttempts)
 }
 
 // describeAs reads from the catalog what the definition of a table does not say.

@@ -20,14 +20,16 @@ func (d *Database) IsFollowing() bool { return d.feed.current() != nil }
 // LoadPause is how long a table that was created again stays unused.
 const LoadPause = loadPause
 
-// ColumnsDuring describes a table while a migration happens, and returns the number of its columns.
+// DescribeAttempts is how often a table is described while migrations keep interfering.
+const DescribeAttempts = describeAttempts
+
+// ColumnsDuring returns the number of a table's columns. It calls migrate in the middle of each
+// attempt to describe the table.
 func (d *Database) ColumnsDuring(ctx context.Context, name string, migrate func()) (int, error) {
-	definition, err := d.definition(ctx, name)
-	if err != nil {
-		return 0, err
-	}
-	migrate()
-	t, err := d.describeFrom(ctx, name, definition)
+	t, err := d.describeWith(ctx, name, func(ctx context.Context, name, definition string) (*table, error) {
+		migrate()
+		return d.describeAs(ctx, name, definition)
+	})
 	if err != nil {
 		return 0, err
 	}
