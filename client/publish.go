@@ -161,8 +161,8 @@ func (c *Client) message(channel string, data any, o PublishOptions) (*message, 
 	if !wire.ValidChannel(channel) {
 		return nil, wire.Errorf(wire.CodeChannelInvalid, "malformed channel name")
 	}
-	if len(o.ID) > wire.MaxIDBytes || len(o.Key) > wire.MaxIDBytes {
-		return nil, wire.Errorf(wire.CodeDataInvalid, "id and key have at most %d bytes", wire.MaxIDBytes)
+	if err := wire.CheckIDAndKey(o.ID, o.Key); err != nil {
+		return nil, wire.Errorf(wire.CodeDataInvalid, "%v", err)
 	}
 	raw, err := encodeData(data)
 	if err != nil {

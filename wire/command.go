@@ -267,13 +267,21 @@ func (c *Command) checkSince() error {
 }
 
 func (c *Command) checkPublish() error {
-	if c.ID != "" {
-		if err := c.needID(); err != nil {
-			return err
-		}
+	if err := CheckIDAndKey(c.ID, c.Key); err != nil {
+		return Errorf(CodeDataInvalid, "%v", err)
 	}
-	if len(c.Key) > MaxIDBytes {
-		return Errorf(CodeDataInvalid, "key must have at most %d bytes", MaxIDBytes)
+	return nil
+}
+
+// CheckIDAndKey checks the id and the key of a message to publish. Either may be empty. It rejects
+// U+FFFD, because JSON decoders put that in place of any malformed character, so that different ids
+// would count as one.
+func CheckIDAndKey(id, key string) error {
+	switch {
+	case len(id) > MaxIDBytes || len(key) > MaxIDBytes:
+		return fmt.Errorf("id and key have at most %d bytes", MaxIDBytes)
+	case strings.ContainsRune(id, utf8.RuneError) || strings.ContainsRune(key, utf8.RuneError):
+		return errors.New("id and key cannot contain invalid UTF-8, half of a surrogate pair or U+FFFD")
 	}
 	return nil
 }

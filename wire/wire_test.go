@@ -269,6 +269,23 @@ func TestDecodeRepeatsOnlyWellFormedNames(t *testing.T) {
 	}
 }
 
+// Decoding turns each malformed character into U+FFFD, so different ids would count as one.
+func TestMessageIDsAndKeysAreWellFormed(t *testing.T) {
+	t.Parallel()
+	for text, ok := range map[string]bool{
+		`grüße`: true, `\ud83d\ude00`: true, `\\ud800`: true,
+		`a\ud800`: false, `a\udc00`: false, "a\xff": false, `a\ufffd`: false,
+	} {
+		for _, member := range []string{"id", "key"} {
+			c, err := wire.Decode([]byte(`{"type":"publish","channel":"a","data":1,"`+member+`":"`+text+`"}`), limits)
+			isRefused := errors.Is(err, &wire.Error{Code: wire.CodeDataInvalid}) && strings.Contains(err.Error(), "surrogate")
+			if ok && err != nil || !ok && !isRefused {
+				t.Errorf("%s %q is read as %+q (%v), want accepted: %t", member, text, c.ID+c.Key, err, ok)
+			}
+		}
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	for _, v := range clientVectors() {
 		f.Add([]byte(v.Message))

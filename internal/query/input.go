@@ -349,7 +349,7 @@ func ParseValue(t row.Type, raw json.RawMessage) (row.Value, error) {
 		return v, err
 	}
 	if k := v.Kind(); (k == row.Text || k == row.JSON || k == row.Opaque || k == row.Enum) && !row.Valid(v.Text()) {
-		return v, errors.New("a string cannot contain NUL characters")
+		return v, errors.New("a string cannot contain NUL characters or invalid UTF-8")
 	}
 	if v.IsPartialDate() {
 		return v, errors.New("a date cannot have a zero as its year, month or day")

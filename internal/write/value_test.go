@@ -20,3 +20,15 @@ func TestAJSONColumnOfSQLiteKeepsTheDigitsOfAnInteger(t *testing.T) {
 		}
 	}
 }
+
+// JavaScript leaves half of a surrogate pair when it cuts a text within an emoji.
+func TestMalformedTextIsStoredWithAReplacementCharacter(t *testing.T) {
+	for _, engine := range []row.Engine{row.SQLite, row.PostgreSQL, row.MySQL} {
+		for _, raw := range []string{`"a\ud83d"`, "\"a\xff\""} {
+			got, err := valueOf(row.Type{Engine: engine, Kind: row.Text}, []byte(raw))
+			if err != nil || got.Text() != "a\uFFFD" {
+				t.Errorf("%v: %q is written as %+q (%v)", engine, raw, got.Text(), err)
+			}
+		}
+	}
+}

@@ -100,8 +100,9 @@ func (b *body) check(h HTTP) (err error) {
 		return wire.Errorf(wire.CodeBodyInvalid, "data is missing")
 	case len(b.Data) > limit:
 		return wire.Errorf(wire.CodeMessageTooLarge, "data has %d bytes, more than %d (limits.frame_bytes)", len(b.Data), limit)
-	case len(b.ID) > wire.MaxIDBytes || len(b.Key) > wire.MaxIDBytes:
-		return wire.Errorf(wire.CodeBodyInvalid, "id and key have at most %d bytes", wire.MaxIDBytes)
+	}
+	if err := wire.CheckIDAndKey(b.ID, b.Key); err != nil {
+		return wire.Errorf(wire.CodeBodyInvalid, "%v", err)
 	}
 	if err := wire.CheckShape(b.Data); err != nil {
 		return wire.Errorf(wire.CodeDataInvalid, "data %v", err)

@@ -47,8 +47,9 @@ func (cs *Channels) Publish(ctx context.Context, channel string, data any, opts 
 		return Published{}, err
 	case !wire.ValidChannel(channel):
 		return Published{}, wire.Errorf(wire.CodeChannelInvalid, "malformed channel name")
-	case len(opts.ID) > wire.MaxIDBytes || len(opts.Key) > wire.MaxIDBytes:
-		return Published{}, wire.Errorf(wire.CodeDataInvalid, "id and key have at most %d bytes", wire.MaxIDBytes)
+	}
+	if err := wire.CheckIDAndKey(opts.ID, opts.Key); err != nil {
+		return Published{}, wire.Errorf(wire.CodeDataInvalid, "%v", err)
 	}
 	o, _, ok := cs.rules.Match(channel)
 	if !ok {

@@ -56,3 +56,16 @@ func TestAnEntryWithALeaseHasVersion1(t *testing.T) {
 		t.Errorf("the entry %x is decoded as %+v, %v", entry, s, err)
 	}
 }
+
+// Two writers whose ids are decoded alike would have each other's writes dropped as duplicates.
+func TestWriterIDsAreWellFormed(t *testing.T) {
+	for id, ok := range map[string]bool{`w`: true, `\ud83d\ude00`: true, `w\ud800`: false} {
+		writes, err := parseBatch([]byte(`{"writes":[{"stream":"a","writer":"` + id + `"}]}`))
+		if err == nil {
+			_, err = writes[0].addition()
+		}
+		if (err == nil) != ok {
+			t.Errorf("writer %s: %v, want accepted: %t", id, err, ok)
+		}
+	}
+}
