@@ -244,7 +244,7 @@ func argOf(raw json.RawMessage, engine row.Engine, t row.Type) (any, error) {
 		return nil, nil
 	case kind == row.TimestampTZ && at.UnmarshalJSON(raw) == nil: // the column may store UTC without a zone
 		return at.UTC().Format(time.RFC3339Nano), nil
-	case sqldialect.Of(engine).DynamicTypes && isTagged(raw, "$bytes"):
+	case sqldialect.Of(engine).DynamicTypes && isBlob(raw):
 		v, err := row.ParseJSON(row.Type{Kind: row.Bytes, Engine: engine}, raw)
 		return sqldialect.Arg(engine, v), err
 	case kind == row.JSON:

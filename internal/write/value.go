@@ -2,7 +2,6 @@ package write
 
 import (
 	"encoding/json"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,11 +12,10 @@ import (
 
 // valueOf reads a value for a column.
 func valueOf(t row.Type, raw json.RawMessage) (row.Value, error) {
-	if isDynamic(t) && t.Kind == row.JSON && len(raw) > 0 && strings.IndexByte(`"tf{`, raw[0]) >= 0 &&
-		!isTagged(raw, "$bytes", "$int", "$text") {
-		return row.TextValue(string(raw)), nil // SQLite keeps JSON as text, also that of a text
-	}
 	if isDynamic(t) && t.Kind == row.JSON {
+		if len(raw) > 0 && strings.IndexByte(`"tf`, raw[0]) >= 0 {
+			return row.TextValue(string(raw)), nil // SQLite keeps JSON as text, also that of a text
+		}
 		if n, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
 			return row.IntValue(n), nil // A float would round one beyond 2^53.
 		}
@@ -58,12 +56,10 @@ func arrayText(elem row.Type, raw json.RawMessage, dimension int) (string, error
 	return "{" + strings.Join(texts, string(elem.Delimiter())) + "}", nil
 }
 
-// isTagged reports whether JSON is the form in which reads deliver a SQLite value of another type
-// than its column's, such as {"$bytes": "AQI="}.
-func isTagged(raw json.RawMessage, tags ...string) bool {
+// isBlob reports whether JSON is the marked form of a SQLite blob, such as {"$bytes": "AQI="}.
+func isBlob(raw json.RawMessage) bool {
 	var object map[string]*string
-	return json.Unmarshal(raw, &object) == nil && len(object) == 1 &&
-		slices.ContainsFunc(tags, func(tag string) bool { return object[tag] != nil })
+	return json.Unmarshal(raw, &object) == nil && len(object) == 1 && object["$bytes"] != nil
 }
 
 // scalarOf also accepts any RFC 3339 time for a timestamp. Like PostgreSQL, it rounds to

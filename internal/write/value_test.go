@@ -21,6 +21,27 @@ func TestAJSONColumnOfSQLiteKeepsTheDigitsOfAnInteger(t *testing.T) {
 	}
 }
 
+func TestAJSONColumnOfSQLiteKeepsObjectsThatLookLikeTags(t *testing.T) {
+	column := row.SQLiteType("JSON", "", false)
+	for raw, wantKind := range map[string]row.Kind{
+		`{"$int":"5"}`:                      row.Text,
+		`{"$INT":"5"}`:                      row.Text,
+		`{"$text":"{"}`:                     row.Text,
+		`{"$bytes":"AQI="}`:                 row.Text,
+		`[{"$int":"5"}]`:                    row.Text,
+		`{"a":{"$bytes":"AQI="}}`:           row.Text,
+		`{"$int":"9007199254740993","a":1}`: row.Text,
+		`{"$int":"09007199254740993"}`:      row.Text,
+		`{"$int":"9007199254740993"}`:       row.Int, // A client writes back what it has read.
+	} {
+		v, err := valueOf(column, []byte(raw))
+		read := string(row.AppendJSON(nil, column, v))
+		if err != nil || v.Kind() != wantKind || read != raw {
+			t.Errorf("%s is stored as %v (%v) and read as %s, want %v", raw, v.Kind(), err, read, wantKind)
+		}
+	}
+}
+
 // JavaScript leaves half of a surrogate pair when it cuts a text within an emoji.
 func TestMalformedTextIsStoredWithAReplacementCharacter(t *testing.T) {
 	for _, engine := range []row.Engine{row.SQLite, row.PostgreSQL, row.MySQL} {

@@ -327,15 +327,18 @@ func parseSQLiteJSON(t Type, raw []byte, fail func() (Value, error)) (Value, err
 			Int   *int64  `json:"$int,string"`
 			Text  *string `json:"$text"`
 		}
-		switch err := json.Unmarshal(raw, &b); {
+		err := json.Unmarshal(raw, &b)
+		// Any object is a value of a JSON column, except for the form in which a large int is read.
+		if t.Kind == JSON && (b.Int == nil || !bytes.Equal(raw, appendInt(nil, t, *b.Int))) {
+			return TextValue(string(raw)), nil
+		}
+		switch {
 		case err == nil && b.Bytes != nil:
 			return BytesValue(*b.Bytes), nil
 		case err == nil && b.Int != nil:
 			return IntValue(*b.Int), nil
 		case err == nil && b.Text != nil:
 			return TextValue(*b.Text), nil
-		case t.Kind == JSON:
-			return TextValue(string(raw)), nil
 		}
 		return fail()
 	}
