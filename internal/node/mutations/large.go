@@ -6,7 +6,6 @@ import (
 	"net/http"
 
 	"github.com/tidewire/tidewire/internal/node/rest"
-	"github.com/tidewire/tidewire/wire"
 )
 
 // largeRecords is the size of records at which a batch ends, and a response is written in pieces.
@@ -32,19 +31,19 @@ func (a *answer) send(w http.ResponseWriter) {
 
 func (o outcome) writeInPieces(w io.Writer) {
 	if o.answer == nil || len(o.Records) == 0 {
-		encode(w, o)
+		rest.Encode(w, o)
 		return
 	}
 	others := *o.answer
 	others.Records = nil
-	writeWithList(w, others, "records", len(o.Records), func(i int) { encode(w, o.Records[i]) })
+	writeWithList(w, others, "records", len(o.Records), func(i int) { rest.Encode(w, o.Records[i]) })
 }
 
 // writeWithList writes an object that is not empty, with a further member that is a list of n
 // items. Errors mean that the client has gone.
 func writeWithList(w io.Writer, object any, name string, n int, writeItem func(i int)) {
 	var members bytes.Buffer
-	encode(&members, object)
+	rest.Encode(&members, object)
 	_, _ = w.Write(bytes.TrimSuffix(members.Bytes(), []byte("}\n")))
 	_, _ = io.WriteString(w, `,"`+name+`":[`)
 	for i := range n {
@@ -54,10 +53,4 @@ func writeWithList(w io.Writer, object any, name string, n int, writeItem func(i
 		writeItem(i)
 	}
 	_, _ = io.WriteString(w, "]}\n")
-}
-
-func encode(w io.Writer, v any) {
-	if text, err := wire.Marshal(v); err == nil {
-		_, _ = w.Write(append(text, '\n'))
-	}
 }

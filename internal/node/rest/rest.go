@@ -160,6 +160,11 @@ func JSON(w http.ResponseWriter) {
 // Answer writes an answer in JSON.
 func Answer(w http.ResponseWriter, v any) {
 	JSON(w)
+	Encode(w, v)
+}
+
+// Encode writes a value as one line of JSON. It ignores errors, as when the client has gone.
+func Encode(w io.Writer, v any) {
 	if text, err := wire.Marshal(v); err == nil {
 		_, _ = w.Write(append(text, '\n'))
 	}
