@@ -237,7 +237,7 @@ func TestWritesAreRefusedWithACode(t *testing.T) {
 		if strings.Contains(c.body, `"Text"`) && !strings.HasSuffix(got.Detail, `unknown field "Text": names are case-sensitive`) {
 			t.Errorf("a name that differs in its case: %s", got.Detail)
 		}
-		if strings.Contains(c.body, `"text":7`) && got.Detail != "the input of addNote: text cannot be this: number" {
+		if strings.Contains(c.body, `"text":7`) && got.Detail != "the input of addNote: text must be a string (got number)" {
 			t.Errorf("a value that does not fit: %s", got.Detail)
 		}
 		if strings.Contains(got.Detail, "addNote") && c.path == "/unknown" {

@@ -5,6 +5,7 @@ package exact
 import (
 	"bytes"
 	"cmp"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,12 +37,38 @@ func Names(data []byte, v any) []byte {
 func Explain(err error, whole string) error {
 	if misfit, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		member := misfit.Field[strings.LastIndexByte(misfit.Field, '.')+1:]
-		return fmt.Errorf("%s cannot be this: %s", cmp.Or(member, whole), misfit.Value)
+		return fmt.Errorf("%s must be %s (got %s)", cmp.Or(member, whole), Expected(misfit.Type), misfit.Value)
 	}
 	if text, marked := strings.CutSuffix(err.Error(), ` "`); marked && strings.Contains(text, "unknown field") {
 		return errors.New(text + `": names are case-sensitive`)
 	}
 	return err
+}
+
+// Expected names the JSON that a type is decoded from, such as "a string".
+func Expected(t reflect.Type) string {
+	if t == nil { // An application's own decoder may leave it out.
+		return "of another type"
+	}
+	switch zero := reflect.Zero(t); {
+	case t.Kind() == reflect.Pointer:
+		return Expected(t.Elem())
+	case t == reflect.TypeFor[json.Number](), zero.CanFloat():
+		return "a number"
+	case t.Kind() == reflect.String, reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()):
+		return "a string"
+	case t.Kind() == reflect.Bool:
+		return "true or false"
+	case zero.CanInt():
+		return "an integer"
+	case zero.CanUint():
+		return "a non-negative integer"
+	case t == reflect.TypeFor[[]byte]():
+		return "a string in base64"
+	case t.Kind() == reflect.Slice, t.Kind() == reflect.Array:
+		return "an array"
+	}
+	return "an object"
 }
 
 // scanner reads JSON once, along the structs of a type. Where the JSON is malformed it may read
