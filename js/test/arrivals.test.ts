@@ -2,10 +2,10 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { defineMutation } from '../src/index.js'
 import { type Columns, type LocalOptions, local } from '../src/local/index.js'
-import { Device, editIssue, type Filter, issue, issues, type Tab } from './device.js'
+import { Device, editIssue, endFakeTimers, type Filter, issue, issues, type Tab } from './device.js'
 
 beforeEach(() => void vi.useFakeTimers())
-afterEach(() => void vi.useRealTimers())
+afterEach(endFakeTimers)
 
 const add = defineMutation<Columns>('addIssue', {
   local: (tx, { id, state }) => tx.insert('issue', id as string, { project: 0, state, version: 0 }),

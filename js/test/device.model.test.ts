@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { local } from '../src/local/index.js'
-import { Device, editIssue, type Issue, issue, issues, type Tab } from './device.js'
+import { Device, editIssue, endFakeTimers, type Issue, issue, issues, type Tab } from './device.js'
 import { generator } from './random.js'
 import { sized, testSeed } from './settings.js'
 
 beforeEach(() => void vi.useFakeTimers())
-afterEach(() => void vi.useRealTimers())
+afterEach(endFakeTimers)
 
 /** The least version that may be shown of each issue. It is infinite after a denial. */
 type Floors = Map<number, number>

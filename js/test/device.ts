@@ -39,6 +39,15 @@ interface Subscription {
   sum?: string
 }
 
+/**
+ * Returns to real timers when the clients have finished what a test has begun. An outbox that set a
+ * real timer would wake up in a later test, and send its writes to that test's server.
+ */
+export async function endFakeTimers(): Promise<void> {
+  if (vi.isFakeTimers()) await settle()
+  vi.useRealTimers()
+}
+
 /** A page of a {@link Device}. */
 export class Tab {
   readonly world: World

@@ -4,10 +4,10 @@ import { defineMutation, defineQuery, paginate, type QueryRef } from '../src/ind
 import { type LocalOptions, local } from '../src/local/index.js'
 import type { Shape } from '../src/socket/frames.js'
 import { tidewireCollectionOptions } from '../src/tanstack-db.js'
-import { Device, editIssue, type Filter, type Issue, issue, shapeOf } from './device.js'
+import { Device, editIssue, endFakeTimers, type Filter, type Issue, issue, shapeOf } from './device.js'
 
 beforeEach(() => void vi.useFakeTimers())
-afterEach(() => void vi.useRealTimers())
+afterEach(endFakeTimers)
 
 /** A query as `tidewire types --local` defines it. */
 function list(filter: Filter = {}, more: Partial<Shape> = {}, fingerprint = 'served'): QueryRef<Issue> {

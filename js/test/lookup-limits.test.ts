@@ -3,10 +3,10 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { rowsHook } from '../src/bind.js'
 import { defineMutation } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
-import { Device, type Filter, type Issue, issues, type Tab } from './device.js'
+import { Device, endFakeTimers, type Filter, type Issue, issues, type Tab } from './device.js'
 
 beforeEach(() => void vi.useFakeTimers())
-afterEach(() => void vi.useRealTimers())
+afterEach(endFakeTimers)
 
 const add = defineMutation<Columns>('addIssue', {
   local: (tx, { id, state }) => tx.insert('issue', id as string, { project: 0, state, version: 0 }),

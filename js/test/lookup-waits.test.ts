@@ -4,12 +4,12 @@ import type { LinkedClient } from '../src/client.js'
 import { defineMutation } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
 import { WITHDRAWN } from '../src/query/list.js'
-import { Device, type Filter, type Issue, issues, shapeOf, type Tab } from './device.js'
+import { Device, endFakeTimers, type Filter, type Issue, issues, shapeOf, type Tab } from './device.js'
 import { settle } from './fake.js'
 import { sumOf } from './table.js'
 
 beforeEach(() => void vi.useFakeTimers())
-afterEach(() => void vi.useRealTimers())
+afterEach(endFakeTimers)
 
 const add = defineMutation<Columns>('addIssue', {
   local: (tx, { id, state }) => tx.insert('issue', id as string, { project: 0, state, version: 0 }),

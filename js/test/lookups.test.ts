@@ -3,13 +3,13 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { defineMutation } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
 import { looseKey } from '../src/local/spelling.js'
-import { Device, type Filter, type Issue, issues, type Tab } from './device.js'
+import { Device, endFakeTimers, type Filter, type Issue, issues, type Tab } from './device.js'
 import { generator } from './random.js'
 import { sized, testSeed } from './settings.js'
 import { sumOf } from './table.js'
 
 beforeEach(() => void vi.useFakeTimers())
-afterEach(() => void vi.useRealTimers())
+afterEach(endFakeTimers)
 
 const add = defineMutation<Columns>('addIssue', {
   local: (tx, { id, state, version }) => tx.insert('issue', id as string, { project: 0, state, version }),

@@ -2,14 +2,14 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { ClientOptions } from '../src/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
-import { Device, editIssue, issues, type Tab } from './device.js'
+import { Device, editIssue, endFakeTimers, issues, type Tab } from './device.js'
 
 beforeEach(() => {
   vi.useFakeTimers()
   vi.spyOn(console, 'warn').mockImplementation(() => {})
 })
-afterEach(() => {
-  vi.useRealTimers()
+afterEach(async () => {
+  await endFakeTimers()
   vi.restoreAllMocks()
 })
 
