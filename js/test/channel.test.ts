@@ -353,7 +353,7 @@ describe('publishing', () => {
   it('an id that the server cannot take is DATA_INVALID at once', async () => {
     const world = new World()
     const socket = await world.connect()
-    for (const id of ['', 'é'.repeat(33)]) {
+    for (const id of ['', 'é'.repeat(33), 'cut \ud83d', 'a\ufffd']) {
       await expect(world.client.channel('room.1').publish(1, { id })).rejects.toMatchObject({ code: 'DATA_INVALID' })
     }
     expect(socket.of('publish')).toEqual([])

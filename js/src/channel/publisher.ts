@@ -8,6 +8,9 @@ import type { Entry } from '../socket/queue.js'
 import { disposer } from '../held/observable.js'
 import { createTimer, type Timer } from '../socket/timer.js'
 
+/** Matches half of a surrogate pair, and the character to which the server decodes it. */
+const MALFORMED = /[\ud800-\udfff\ufffd]/u
+
 export interface PublishOptions {
   /** Identifies the message to its receivers, 1 to 64 bytes. Default: one never used before. */
   readonly id?: string | undefined
@@ -88,6 +91,7 @@ export function createPublisher(connection: Connection) {
       const text = JSON.stringify({ type: 'publish', channel, data, id, key, echo })
       // The server cannot say which message it refuses for its id.
       if (!checkSize(id, 64, 'DATA_INVALID') || all.has(id)) throw new TidewireError('DATA_INVALID', { cause: 'id is empty or used' })
+      if (MALFORMED.test(id)) throw new TidewireError('DATA_INVALID', { cause: 'id has a malformed character' })
       connection._use()
       const lane = lanes.get(channel) ?? { _run: ++lastRun, _count: 0, _held: false, _delay: createTimer() }
       lanes.set(channel, lane)
