@@ -2,6 +2,7 @@ package write
 
 import (
 	"encoding/json"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +14,9 @@ import (
 // valueOf reads a value for a column.
 func valueOf(t row.Type, raw json.RawMessage) (row.Value, error) {
 	if isDynamic(t) && t.Kind == row.JSON {
+		if isBlob(raw) { // It could be a user's object, or a binary JSONB value that was read.
+			return row.Value{}, errors.New(`a JSON column cannot take {"$bytes": …}, which stands for a blob; write it with sql`)
+		}
 		if len(raw) > 0 && strings.IndexByte(`"tf`, raw[0]) >= 0 {
 			return row.TextValue(string(raw)), nil // SQLite keeps JSON as text, also that of a text
 		}

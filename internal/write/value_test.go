@@ -27,7 +27,6 @@ func TestAJSONColumnOfSQLiteKeepsObjectsThatLookLikeTags(t *testing.T) {
 		`{"$int":"5"}`:                      row.Text,
 		`{"$INT":"5"}`:                      row.Text,
 		`{"$text":"{"}`:                     row.Text,
-		`{"$bytes":"AQI="}`:                 row.Text,
 		`[{"$int":"5"}]`:                    row.Text,
 		`{"a":{"$bytes":"AQI="}}`:           row.Text,
 		`{"$int":"9007199254740993","a":1}`: row.Text,
@@ -39,6 +38,12 @@ func TestAJSONColumnOfSQLiteKeepsObjectsThatLookLikeTags(t *testing.T) {
 		if err != nil || v.Kind() != wantKind || read != raw {
 			t.Errorf("%s is stored as %v (%v) and read as %s, want %v", raw, v.Kind(), err, read, wantKind)
 		}
+	}
+}
+
+func TestAJSONColumnOfSQLiteRefusesWhatMayBeABlob(t *testing.T) {
+	if v, err := valueOf(row.SQLiteType("JSON", "", false), []byte(`{"$bytes":"AQI="}`)); err == nil {
+		t.Errorf("the value is stored as %v, want an error", v.Kind())
 	}
 }
 
