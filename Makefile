@@ -112,9 +112,9 @@ test-deps: $(JS_MODULES)
 race-deps:
 	scripts/install-deps postgresql gcc libc6-dev
 server-deps:
-	scripts/install-deps postgresql redis-server nats-server pgbouncer prometheus sqlite3 curl jq procps locales
+	scripts/install-deps postgresql redis-server nats-server pgbouncer nginx haproxy prometheus sqlite3 curl jq procps locales
 browser-deps: $(ALL_MODULES)
-	scripts/install-deps chromium chromium-headless-shell nginx python3 php-cli composer php-laravel-framework php-sqlite3
+	scripts/install-deps chromium chromium-headless-shell python3 php-cli composer php-laravel-framework php-sqlite3
 
 js/e2e/node_modules/.installed: | $(JS_MODULES)
 

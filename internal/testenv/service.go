@@ -91,11 +91,38 @@ func SentinelOf(t testing.TB, master *Service) *Service {
 	conf := "sentinel monitor main " + host + " " + port + " 1\n" +
 		"sentinel down-after-milliseconds main 3000\n" +
 		"sentinel failover-timeout main 10000\n"
-	file := filepath.Join(t.TempDir(), "sentinel.conf")
-	if err := os.WriteFile(file, []byte(conf), 0o600); err != nil {
+	return Sentinel(t, configFile(t, conf))
+}
+
+// HAProxy starts an HAProxy. config returns its configuration for the address that it must bind.
+func HAProxy(t testing.TB, config func(addr string) string) *Service {
+	t.Helper()
+	return newService(t, "haproxy", func(port string) []string {
+		return []string{"-db", "-f", configFile(t, config("127.0.0.1:"+port))}
+	})
+}
+
+// Nginx starts an nginx with directives for its http block, and for its one server block.
+func Nginx(t testing.TB, http, server string) *Service {
+	t.Helper()
+	return newService(t, "nginx", func(port string) []string {
+		config := "daemon off; master_process off; pid nginx.pid; events {} http { access_log off;\n"
+		for _, name := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+			config += name + "_temp_path " + name + ";\n"
+		}
+		config += http + "server { listen 127.0.0.1:" + port + ";\n" + server + "} }"
+		return []string{"-p", ".", "-e", "stderr", "-c", configFile(t, config)}
+	})
+}
+
+// configFile returns the path of a new file with a text.
+func configFile(t testing.TB, text string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "server.conf")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return Sentinel(t, file)
+	return file
 }
 
 // newService starts a program. args returns its arguments.

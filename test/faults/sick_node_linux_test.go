@@ -107,6 +107,12 @@ func (e *editor) run(ctx context.Context, addr string, page int) {
 	}
 }
 
+func (e *editor) isOpen() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.conn != nil
+}
+
 func (e *editor) sendLocked(ctx context.Context) {
 	if e.conn != nil && e.edit != nil {
 		_ = e.conn.Write(ctx, websocket.MessageBinary, e.edit) // The next connection sends it again.
@@ -191,11 +197,7 @@ func leaveSickNode(t *testing.T, store string) {
 	}
 	for u := range users {
 		running.Go(func() { editors[u].run(ctx, front, u) })
-		testenv.Eventually(t, "the document is open", func() bool {
-			editors[u].mu.Lock()
-			defer editors[u].mu.Unlock()
-			return editors[u].conn != nil
-		})
+		testenv.Eventually(t, "the document is open", editors[u].isOpen)
 	}
 
 	release := sync.OnceFunc(link.Hold(testenv.BothWays))
