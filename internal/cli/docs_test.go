@@ -17,13 +17,20 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
+const readmeEndpoint = "js/e2e/readme.test.ts runs it"
+
 // notRun are the examples of the documentation that no test here runs, by their page and first
 // line, with the reason.
 var notRun = map[string]string{
 	"docs/internals/live-queries.md: change feed ------------------> old rows": "a diagram",
 
-	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080": "packaging/module_test.go installs it, and make test runs both commands in browsers",
-	"README.md: make test":                     "it runs this test",
+	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080":                                        "packaging/module_test.go installs it, js/e2e/demo.test.ts runs it, and make test runs this test",
+	"README.md: go install ./cmd/tidewire                    # in the checkout; installs into $(go env GOPATH)/bin": "packaging/module_test.go and js/e2e/install do the same",
+	"README.md: env_file: .env": readmeEndpoint,
+	`README.md: printf '\nTIDEWIRE_KEY=%s\n' "$(openssl rand -hex 32)" >> .env`: readmeEndpoint,
+	"README.md: +import { liveEndpoints } from 'tidewire/endpoints'":            readmeEndpoint,
+	"README.md: +import { sharedClient } from 'tidewire'":                       readmeEndpoint,
+
 	"site/home.md: go run ./cmd/tidewire demo": "the README has the same command",
 	"docs/operations/install.md: sudo apt install ./dist/tidewire_0.1.0_linux_amd64.deb      # or: dnf install, with the rpm": "packaging/linux_test.go does the same",
 	"docs/operations/install.md: [Service]":                                                                                                 "packaging/linux_test.go does the same",
@@ -42,7 +49,8 @@ var notRun = map[string]string{
 	"docs/guides/quickstart.md: <script type=\"module\">":                                                                                   "js/e2e/dev.test.ts runs it",
 	"docs/guides/quickstart.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                    "TestInitGuideAllowsMovesWithinATenant runs it",
 	"docs/operations/deploy.md: location / {":                                                                                               "js/e2e/stack.test.ts runs it",
-	"docs/operations/cluster.md: upstream tidewire {":                                                                                       "test/faults/sick_node_linux_test.go has such a round-robin proxy",
+	"docs/operations/cluster.md: upstream tidewire {":                                                                                       "test/faults/balancers_linux_test.go runs it",
+	"docs/operations/cluster.md: global":                                                                                                    "test/faults/balancers_linux_test.go runs it",
 	"docs/reference/query-language.md: condition = condition OR condition | condition AND condition | NOT condition | ( condition ) | test": "a grammar",
 }
 
@@ -177,6 +185,8 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY AUTOINCREMENT, bo
 	CREATE INDEX of_page ON page_updates (page_id); CREATE INDEX of_part ON part_updates (page_id, part);
 	CREATE TRIGGER page_updates_cascade AFTER DELETE ON pages BEGIN DELETE FROM page_updates WHERE page_id = old.id; END;
 	CREATE TRIGGER part_updates_cascade AFTER DELETE ON pages BEGIN DELETE FROM part_updates WHERE page_id = old.id; END;
+	CREATE TABLE note_edits (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, data BLOB); CREATE INDEX of_note ON note_edits (project_id);
+	CREATE TRIGGER note_edits_cascade AFTER DELETE ON projects BEGIN DELETE FROM note_edits WHERE project_id = old.id; END;
 	CREATE TABLE tasks (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, parent_id INTEGER REFERENCES tasks, assignee_id TEXT, title TEXT, points INTEGER);
 	CREATE TABLE users (id TEXT PRIMARY KEY, name TEXT); CREATE TABLE comments (id INTEGER PRIMARY KEY, task_id INTEGER REFERENCES tasks, author_id TEXT);
 	CREATE TABLE labels (id INTEGER PRIMARY KEY, name TEXT, org TEXT); CREATE TABLE task_labels (task_id INTEGER REFERENCES tasks, label_id INTEGER, PRIMARY KEY (task_id, label_id));
@@ -428,7 +438,7 @@ func TestTheReadmeWorksAsAWhole(t *testing.T) {
 	var yaml string
 	for _, e := range in(t, "yaml") {
 		if e.page == "README.md" {
-			yaml = e.whole("sqlite:" + path)[0]
+			yaml += strings.ReplaceAll(e.text, "sqlite:app.db", "sqlite:"+path) + "\n"
 		}
 	}
 	e := env{"JWT_SECRET": jwtSecret}

@@ -40,6 +40,7 @@ const PROGRAMS = [
       'live-endpoints-drivers',
       'predictions',
       'quickstart',
+      'readme',
       'recipes',
       'stack',
       'test-server',

@@ -15,6 +15,7 @@ declare function save(value: unknown): Promise<void>
 declare const expect: typeof import('vitest').expect
 declare const userId: string
 declare const url: string
+declare const app: import('express').Express, pool: object, queryClient: import('@tanstack/query-core').QueryClient
 interface Card { readonly id: number; readonly title: string }
 `
 /** Names that one example defines and later ones use. An example can shadow these globals. */
