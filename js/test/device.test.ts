@@ -7,7 +7,17 @@ import { createOutbox } from '../src/local/outbox.js'
 import type { FailedItem } from '../src/local/types.js'
 import type { Shape } from '../src/socket/frames.js'
 import * as previous from '../testdata/previous/client.js'
-import { Device, editIssue, endFakeTimers, type Filter, type Issue, issue, issues, shapeOf, type Tab } from './device.js'
+import {
+  Device,
+  editIssue,
+  endFakeTimers,
+  type Filter,
+  type Issue,
+  issue,
+  issues,
+  shapeOf,
+  type Tab,
+} from './device.js'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(async () => {
