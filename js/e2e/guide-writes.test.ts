@@ -80,6 +80,12 @@ it('a declared mutation changes a card', async () => {
   expect(await stored(12)).toBe('Ship it')
 })
 
+it("the README's message reaches its listener", async () => {
+  const log = vi.fn()
+  await run('../README.md', 'publish', { given: { client: connect(), console: { log } } })
+  await expect.poll(() => log.mock.calls).toEqual([[{ text: 'Hello' }]])
+})
+
 it('a backend writes and asks as a user', async () => {
   const { card } = await run('guides/backends.md', 'job-42')
   expect(await stored(card.id)).toBe('Call back')

@@ -151,7 +151,7 @@ func (db *devDatabase) choosePublication(ctx context.Context, cfg *config.Config
 	switch {
 	case len(obstacles) > 0:
 		how.Polling = true
-		how.note("Polling twice a second, without a publication or slot. tidewire serve needs logical replication:")
+		how.note("Polling twice a second, which needs no fix in development. For production, tidewire serve needs logical replication:")
 		for _, f := range obstacles {
 			if slices.Contains([]postgres.Code{postgres.CodeVersion, postgres.CodeEncoding, postgres.CodeStandby}, f.Code) {
 				return &postgres.Error{Finding: f}
