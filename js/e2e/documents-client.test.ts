@@ -269,7 +269,8 @@ describe.each(['SQLite', 'PostgreSQL'] as const)('on %s', (engine) => {
       .toMatchObject({ status: 'offline', editable: false, reason: expect.stringContaining('not a Yjs update') })
     const report = await doctor()
     expect(report).toContain(`page_updates (page_id = ${page}, 3 bytes) is not a Yjs update`)
-    expect(report).toMatch(/warn .* pages.* key is used again|hint .* if a key of \S*pages is ever used again/)
+    // PostgreSQL generates these keys, and never repeats one.
+    expect(report.includes('KEY_REUSED') || report.includes('is ever used again')).toBe(engine === 'SQLite')
     database.sql(`DELETE FROM page_updates WHERE page_id = ${page}`)
     await expect.poll(status).toBe('saved')
   })

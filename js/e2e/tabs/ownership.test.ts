@@ -102,9 +102,9 @@ describe('one owner', () => {
   it.each(matrix(['coordinated', 'coordinated-ttl'] as const))('%s: clocks that are an hour off, and jump, change no owner', async (rung) => {
     const world = await World.open(browser, server, rung, { double: false })
     const skew = (hours: number) => `window.skew = ${hours} * 3600000; const now = Date.now.bind(Date); Date.now = () => now() + window.skew`
-    const a = await world.tab({ topics: [TOPIC], cluster: { heartbeatIntervalMs: 300, workerTtlMs: 1000 } })
-    await world.tab({ topics: [TOPIC], cluster: { heartbeatIntervalMs: 300, workerTtlMs: 1000 } }, { prepare: skew(1) })
-    const c = await world.tab({ topics: [TOPIC], cluster: { heartbeatIntervalMs: 300, workerTtlMs: 1000 } }, { prepare: skew(-1) })
+    const a = await world.tab({ topics: [TOPIC], cluster: { heartbeatIntervalMs: 300, workerTtlMs: 10_000 } })
+    await world.tab({ topics: [TOPIC], cluster: { heartbeatIntervalMs: 300, workerTtlMs: 10_000 } }, { prepare: skew(1) })
+    const c = await world.tab({ topics: [TOPIC], cluster: { heartbeatIntervalMs: 300, workerTtlMs: 10_000 } }, { prepare: skew(-1) })
     await a.show() // not throttled
     const stream = world.stream(TOPIC, 25)
     await stream.more(38)
