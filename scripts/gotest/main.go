@@ -36,9 +36,8 @@ import (
 
 // raceFlags leave out SQLite, whose generated code the detector slows down most.
 //
-// They also run goroutines on one thread at a time. In Go 1.26, all timers of a synctest bubble
-// share one context of the detector, which can crash when two threads run such timers at once. The
-// detector compares the order of accesses, so it finds races on one thread too.
+// They also run goroutines on one thread at a time. The detector compares the order of accesses, so
+// it finds races on one thread too.
 var raceFlags = []string{
 	"-race", "-cpu=1", "-gcflags=github.com/ncruces/go-sqlite3-wasm/...=-race=false",
 }
