@@ -27,6 +27,7 @@ func TestAJSONColumnOfSQLiteKeepsObjectsThatLookLikeTags(t *testing.T) {
 		`{"$int":"5"}`:                      row.Text,
 		`{"$INT":"5"}`:                      row.Text,
 		`{"$text":"{"}`:                     row.Text,
+		`{"$bytes":"AQI=","a":1}`:           row.Text,
 		`[{"$int":"5"}]`:                    row.Text,
 		`{"a":{"$bytes":"AQI="}}`:           row.Text,
 		`{"$int":"9007199254740993","a":1}`: row.Text,

@@ -327,20 +327,22 @@ func parseSQLiteJSON(t Type, raw []byte, fail func() (Value, error)) (Value, err
 			Int   *int64  `json:"$int,string"`
 			Text  *string `json:"$text"`
 		}
-		err := json.Unmarshal(raw, &b)
-		// Any object is a value of a JSON column, except for the form in which a large int is read.
-		if t.Kind == JSON && (b.Int == nil || !bytes.Equal(raw, appendInt(nil, t, *b.Int))) {
+		var tagged Value
+		switch err := json.Unmarshal(raw, &b); {
+		case err == nil && b.Bytes != nil:
+			tagged = BytesValue(*b.Bytes)
+		case err == nil && b.Int != nil:
+			tagged = IntValue(*b.Int)
+		case err == nil && b.Text != nil && t.Kind != JSON:
+			tagged = TextValue(*b.Text)
+		case t.Kind != JSON:
+			return fail()
+		}
+		// Any object is a value of a JSON column, unless a blob or an int is read in that form.
+		if t.Kind == JSON && !bytes.Equal(raw, AppendJSON(nil, t, tagged)) {
 			return TextValue(string(raw)), nil
 		}
-		switch {
-		case err == nil && b.Bytes != nil:
-			return BytesValue(*b.Bytes), nil
-		case err == nil && b.Int != nil:
-			return IntValue(*b.Int), nil
-		case err == nil && b.Text != nil:
-			return TextValue(*b.Text), nil
-		}
-		return fail()
+		return tagged, nil
 	}
 	s := string(raw)
 	if v, ok := parseNumeric(s); ok {
