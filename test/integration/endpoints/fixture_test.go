@@ -238,7 +238,8 @@ func (p *page) await(sid string) wire.Reply {
 func (p *page) settle() {
 	p.t.Helper()
 	n := p.db.Column("SELECT n + 1 FROM marks")[0]
-	marked := p.watch(read("SELECT * FROM marks WHERE id = 1"))
+	// The ticket names the new value, so that the previous mark cannot signal it if that is late.
+	marked := p.watch(read("SELECT * FROM marks WHERE n = " + n))
 	p.db.Exec("UPDATE marks SET n = " + n)
 	p.await(marked)
 	p.await(p.subscribe("none", ""))
