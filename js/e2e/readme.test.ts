@@ -27,7 +27,8 @@ const NODE_PATHS = ['node_modules', '../node_modules'].map((path) => fileURLToPa
 const applied = (diff: string) => diff.replace(/^-.*\n/gm, '').replace(/^[+ ]/gm, '')
 
 it("a page shows another program's change", async () => {
-  const database = (await startPostgres()) ?? (await Promise.reject(new Error('PostgreSQL is not installed')))
+  const database = await startPostgres()
+  if (!database) throw new Error('PostgreSQL is not installed')
   onTestFinished(() => database.stop())
   database.sql("CREATE TABLE tasks (id serial PRIMARY KEY, title text); INSERT INTO tasks (title) VALUES ('old')")
   const site = await startSite()
