@@ -15,7 +15,6 @@ declare function save(value: unknown): Promise<void>
 declare const expect: typeof import('vitest').expect
 declare const userId: string
 declare const url: string
-declare const app: import('express').Express, pool: object, queryClient: import('@tanstack/query-core').QueryClient
 interface Card { readonly id: number; readonly title: string }
 `
 /** Names that one example defines and later ones use. An example can shadow these globals. */
@@ -32,6 +31,7 @@ const aCard = defineEntity<{ id: number; title: string }>('card')
 type IssueFilter = Filter<{ state: 'open' | 'started' | 'done'; assignee_id: string | null }, { labels: { id: number } }>
 const someIssues = defineQuery<{ project: number; filter?: IssueFilter; sort?: Sort<'priority' | 'due'> }, { id: number; title: string }>('issues')
 declare global {
+  const app: import('express').Express, pool: object, queryClient: import('@tanstack/query-core').QueryClient
   const feed: typeof aFeed, issues: typeof someIssues, cardRecord: typeof aCard
   const client: typeof aClient, chat: typeof aChat, room: typeof aRoom, board: typeof aBoard, renameCard: typeof aRename
 }
