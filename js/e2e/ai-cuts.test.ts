@@ -1,8 +1,8 @@
 // Cuts a reply with reasoning, a tool and text after every chunk, in every way, for two providers.
 import * as ai from 'ai'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type ChatRow, type ChatStorage, createChatHandler } from '../src/ai.js'
-import { readStream } from '../src/server.js'
+import { type ChatRow, type ChatStorage, createChatHandler } from '../src/integrations/ai/index.js'
+import { readStream } from '../src/server/index.js'
 import type { RunningTestServer } from '../src/testing/node.js'
 import { servePrinted } from './printed.js'
 import { startStrictProviders } from './strict-providers.js'

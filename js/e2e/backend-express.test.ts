@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import express from 'express'
 import { Webhook } from 'standardwebhooks'
 import { expect, it, onTestFinished } from 'vitest'
-import { createBackend, toNodeHandler } from '../src/server.js'
+import { createBackend, toNodeHandler } from '../src/server/index.js'
 
 const SECRET = `whsec_${btoa('the-secret-that-the-backend-has')}`
 const errors: string[] = []

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { Webhook } from 'standardwebhooks'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createBackend } from '../src/server.js'
+import { createBackend } from '../src/server/index.js'
 import { DemoServer } from './server.js'
 
 const PLAIN_SECRET = 'the-secret-that-the-backend-has'

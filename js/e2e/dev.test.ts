@@ -205,7 +205,7 @@ describe('tidewire dev', () => {
           jsx: 'automatic',
           write: false,
           nodePaths: [join(import.meta.dirname, '../node_modules')],
-          alias: { tidewire: join(import.meta.dirname, '../src/index.ts'), 'tidewire/react': join(import.meta.dirname, '../src/react.ts') },
+          alias: { tidewire: join(import.meta.dirname, '../src/index.ts'), 'tidewire/react': join(import.meta.dirname, '../src/bindings/react.ts') },
           define: { 'process.env.NODE_ENV': '"development"' },
         })
         const own = await page(await serve('<!doctype html><div id="root"></div><script type="module" src="/script.js"></script>', outputFiles[0]?.text))

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import * as Y from 'yjs'
 import { createClient, type WebSocketLike } from '../src/index.js'
-import { openDocument } from '../src/yjs/index.js'
+import { openDocument } from '../src/integrations/yjs/index.js'
 import { launch } from './browser.js'
 import {
   append,

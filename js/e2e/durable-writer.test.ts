@@ -2,7 +2,7 @@ import { stream as readWithPublishedClient } from '@durable-streams/client'
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { createClient } from '../src/index.js'
-import { createStream, readStream } from '../src/server.js'
+import { createStream, readStream } from '../src/server/index.js'
 import { SECRET, sign } from './jwt.js'
 import { DemoServer } from './server.js'
 

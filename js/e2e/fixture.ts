@@ -41,7 +41,7 @@ export async function bundle(name: string, { entry = 'source', nodePaths = [], a
     write: false,
     define: { 'process.env.NODE_ENV': production ? '"production"' : '"development"', ...(TRANSPORT && { TRANSPORT: JSON.stringify(TRANSPORT) }) },
     // Otherwise the package refers to itself, by what its package.json publishes.
-    ...(entry === 'source' && { alias: { ...alias, tidewire: CLIENT, 'tidewire/react': `${HERE}../src/react.ts`, 'tidewire/local': `${HERE}../src/local/index.ts`, 'tidewire/orm': `${HERE}../src/orm/index.ts`, 'tidewire/yjs/react': `${HERE}../src/yjs/react.ts`, 'tidewire/yjs': `${HERE}../src/yjs/index.ts` } }),
+    ...(entry === 'source' && { alias: { ...alias, tidewire: CLIENT, 'tidewire/react': `${HERE}../src/bindings/react.ts`, 'tidewire/local': `${HERE}../src/local/index.ts`, 'tidewire/orm': `${HERE}../src/orm/index.ts`, 'tidewire/yjs/react': `${HERE}../src/integrations/yjs/react.ts`, 'tidewire/yjs': `${HERE}../src/integrations/yjs/index.ts` } }),
     tsconfigRaw: {},
     nodePaths: [...nodePaths],
     logLevel: 'warning',

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import * as Y from 'yjs'
 import { local } from '../src/local/index.js'
-import { createBackend } from '../src/server.js'
+import { createBackend } from '../src/server/index.js'
 import type { TestServerOptions } from '../src/testing/node.js'
 import { startGeneratedApp } from './generated-app.js'
 import { startPostgres } from './postgres.js'

@@ -7,7 +7,7 @@ import { WebSocket } from 'ws'
 import { inspect } from '../src/devtools/index.js'
 import { type AnyRow, type MutationRef, type Observable, paginate, type QueryRef } from '../src/index.js'
 import { local } from '../src/local/index.js'
-import { read } from '../src/server.js'
+import { read } from '../src/server/index.js'
 import { type RunningTestServer, startTestServer } from '../src/testing/node.js'
 
 const ANN = { id: 'ann', claims: { org: 'acme' } }

@@ -1,14 +1,15 @@
 // Compares the first state of random queries with the database.
+import type { Local } from '../src/local/types.js'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, inject, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
-import type { LinkedClient } from '../src/client.js'
+import type { LinkedClient } from '../src/client/client.js'
 import type { AnyRow, MutationRef, QueryRef, QueryState } from '../src/index.js'
 import { local } from '../src/local/index.js'
 import { queriesOf } from '../src/query/query.js'
-import type { ReachedFrame } from '../src/socket/frames.js'
+import type { ReachedFrame } from '../src/protocol/frames.js'
 import { type RunningTestServer, startTestServer } from '../src/testing/node.js'
 import { generator } from '../test/random.js'
 import { matrix, sized, testSeed } from '../test/settings.js'
@@ -158,11 +159,11 @@ class Tab {
   async catchUp(): Promise<void> {
     this.online = true
     const subscribed = () => queriesOf(this.client).filter(({ _status }) => _status !== 'idle')
-    await until(() => this.client._link._connection._connected)
+    await until(() => this.client._context.connection._connected)
     const waiting = () => subscribed().flatMap((one) => (one._waiting ? [[one._input, one.getSnapshot()]] : []))
     await expect.poll(waiting, { interval: 2 }).toEqual([])
     this.#reached = undefined
-    this.client._link._connection._queue._control({ type: 'reach', id: 'test' })
+    this.client._context.connection._queue._control({ type: 'reach', id: 'test' })
     const { lists } = (await until(() => this.#reached)) as ReachedFrame
     await until(() =>
       subscribed().every(({ _qid = '', _list }) => (_list?._version ?? 0) >= (lists[_qid]?.offset ?? 0)),
@@ -172,7 +173,7 @@ class Tab {
   /** The issues that any state or record shows. */
   shown(): unknown[] {
     const rows = queriesOf(this.client).flatMap((query) => query.getSnapshot().rows.map(({ id }) => id))
-    return [...rows, ...ids.filter((id) => this.client._link._local?._store._get('issue', id))]
+    return [...rows, ...ids.filter((id) => (this.client._context.plugin as Local | undefined)?._store._get('issue', id))]
   }
 }
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { defineMutation } from '../src/index.js'
-import { createBackend } from '../src/server.js'
+import { createBackend } from '../src/server/index.js'
 import { clientOf } from './backend-client.js'
 import { DemoServer } from './server.js'
 import { documented } from './site.js'

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { inject } from 'vitest'
 import * as core from '../src/index.js'
 import * as local from '../src/local/index.js'
-import * as server from '../src/server.js'
+import * as server from '../src/server/index.js'
 import { type RunningTestServer, startTestServer, type TestServerOptions } from '../src/testing/node.js'
 import { toCommonJs } from '../test/compiler.js'
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'
 import { expect, it, onTestFinished } from 'vitest'
-import { type ChatMessage, createChat, createChatHandler, sqlStorage } from '../src/ai.js'
+import { type ChatMessage, createChat, createChatHandler, sqlStorage } from '../src/integrations/ai/index.js'
 import { query, servePrinted } from './printed.js'
 
 const readerOf = (release: string) => (name: string) => {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { expect, inject, it, onTestFinished } from 'vitest'
-import { readStream } from '../src/server.js'
+import { readStream } from '../src/server/index.js'
 import { installLocked } from './locked.js'
 import { DemoServer, freePort, until } from './server.js'
 
@@ -13,7 +13,7 @@ const key = 'backend-key-0123456789abcdef'
 
 // The worker reports each path that has met a network error, and writes until it is told to finish.
 const WORKER = `
-import { createBackend, createStream } from '../src/server.js'
+import { createBackend, createStream } from '../src/server/index.js'
 
 const failed = new Set()
 let finished = false

@@ -96,8 +96,8 @@ it('the examples of the documentation have the right types', { timeout: 300_000 
       tidewire: ['./src/index.ts'],
       'tidewire/worker/host': ['./src/crosstab/worker/serve.ts'],
       'tidewire/worker/*': ['./src/crosstab/worker/*.ts'],
-      'tidewire/yjs/*': ['./src/yjs/*.ts'],
-      'tidewire/*': ['./src/*/index.ts', './src/*.ts'],
+      'tidewire/yjs/*': ['./src/integrations/yjs/*.ts'],
+      'tidewire/*': ['./src/*/index.ts', './src/*.ts', './src/bindings/*.ts', './src/integrations/*/index.ts', './src/integrations/*.ts'],
     },
   }
   const isChecked = (file: string) => files.has(file)

@@ -17,8 +17,8 @@ const shared = {
   alias: {
     tidewire: path('js/src/index.ts'),
     'tidewire/local': path('js/src/local/index.ts'),
-    'tidewire/react': path('js/src/react.ts'),
-    'tidewire/yjs/react': path('js/src/yjs/react.ts'),
+    'tidewire/react': path('js/src/bindings/react.ts'),
+    'tidewire/yjs/react': path('js/src/integrations/yjs/react.ts'),
     'tidewire/crosstab': path('js/src/crosstab/index.ts'),
     'tidewire/crosstab/tidewire': path('js/src/crosstab/tidewire.ts'),
   },
@@ -76,23 +76,23 @@ function licensesOf({ inputs }) {
 // The served client loads its HTTP transports on demand, from its own path: see console.ServeClient.
 const fallbackApart = {
   name: 'fallback-apart',
-  setup: (build) => build.onResolve({ filter: /^\.\/fallback\/race\.js$/ }, () => ({ path: './tidewire.js?part=fallback', external: true })),
+  setup: (build) => build.onResolve({ filter: /^\.\.\/transport\/race\.js$/ }, () => ({ path: './tidewire.js?part=fallback', external: true })),
 }
 
 // A page may get the client and its transports from servers of different releases. The members of
-// Begun (src/fallback/race.ts) pass between the two, so they keep their names.
+// Begun (src/transport/race.ts) pass between the two, so they keep their names.
 const releasedNames = {
   mangleProps: /^_(socket|hello|failure)$/,
   mangleCache: { _socket: '_b', _hello: '$b', _failure: 'ac' },
 }
 
 const console = path('internal/server/console/web/')
-await pages('internal/server/console', { tidewire: `${console}tidewire.ts`, fallback: path('js/src/fallback/race.ts'), start: `${console}start.ts`, style: `${console}style.css` }, ['index.html', 'icon.svg'], {
+await pages('internal/server/console', { tidewire: `${console}tidewire.ts`, fallback: path('js/src/transport/race.ts'), start: `${console}start.ts`, style: `${console}style.css` }, ['index.html', 'icon.svg'], {
   ...releasedNames,
   plugins: [fallbackApart],
   define: { ...shared.define, TIDEWIRE_ALONE: 'true' },
   // The page uses the client that everybody gets. There is no worker beside that one: its pages do not share a connection.
-  external: ['./tidewire.js', './relay/open.js'],
+  external: ['./tidewire.js', '../relay/open.js'],
 })
 
 const admin = path('internal/server/adminui/web/')

@@ -22,15 +22,16 @@
  * Everything that arrives is frozen, since all parts of a page share it. One client is for one
  * page.
  */
-export type { Channel, ChannelEvents, ChannelState, Lost, Message, MessageOptions, Skipped } from './channel/channel.js'
+export type { Channel, ChannelEvents, ChannelState, Lost, MessageOptions, Skipped } from './channel/channel.js'
+export type { Message } from './channel/messages.js'
 export type { InitialMessages, ListedMessage, Messages, MessagesOptions, MessagesState } from './channel/messages.js'
 export type { Presence, RosterHandle, RosterState } from './channel/presence.js'
 export type { Published, PublishOptions } from './channel/publisher.js'
 export type { Member } from './channel/roster.js'
-export { type Client, type ClientOptions, type ClientWithStreams, createClient, type LiveQuery, type QueryOptions, type ReadQueryOptions, sharedClient } from './client.js'
+export { type Client, type ClientOptions, type ClientWithStreams, createClient, type LiveQuery, type QueryOptions, type ReadQueryOptions, sharedClient } from './client/client.js'
 // The table itself stays out of the bundle: an application switches on the type.
-export type { Code } from './codes.js'
-export { type ErrorDetails, type FieldError, TidewireError } from './error.js'
+export type { Code } from './util/codes.js'
+export { type ErrorDetails, type FieldError, TidewireError } from './util/error.js'
 export {
   type AnyRow,
   type ChannelDefinition,
@@ -45,38 +46,27 @@ export {
   type QueryInput,
   type QueryRef,
   type TypeOf,
-} from './held/definitions.js'
-export type { Disposes, Unsubscribe } from './held/dispose.js'
-export type { Standing, Status } from './held/hold.js'
-export { type DocumentDefinition, defineDocument, defineStream, type StreamDefinition, type StreamName } from './held/names.js'
-export type { ListenOptions, Observable } from './held/observable.js'
-export type { LocalOption } from './link.js'
-export {
-  basedOn,
-  defineMutation,
-  type ExtensibleMutation,
-  type MutationDefinition,
-  type MutationExtension,
-  type MutationOptions,
-  type MutationRef,
-  type OnceContext,
-  type SendContext,
-  type SendContextWithMutate,
-  type ValidatingMutation,
-  type Writing,
-} from './mutation.js'
-export { type PagedQuery, type PagedState, type PaginateOptions, paginate } from './paginate.js'
-export type { Filter, Sort } from './query/filter.js'
-export type { InitialRows } from './query/query.js'
+} from './definitions/definitions.js'
+export type { Disposes, Unsubscribe } from './util/dispose.js'
+export type { Standing, Status } from './subscription/lifecycle.js'
+export { type DocumentDefinition, defineDocument, defineStream, type StreamDefinition, type StreamName } from './definitions/names.js'
+export type { ListenOptions, Observable } from './util/observable.js'
+export type { LocalOption } from './client/client.js'
+export { basedOn, defineMutation, type ExtensibleMutation, type MutationDefinition, type MutationExtension, type MutationOptions, type OnceContext, type SendContext, type SendContextWithMutate, type ValidatingMutation, type Writing } from './mutation/define.js'
+export type { MutationRef } from './mutation/types.js'
+export { type PagedQuery, type PagedState, type PaginateOptions, paginate } from './client/paginate.js'
+export type { Filter, Sort } from './definitions/filter.js'
+export type { InitialRows } from './definitions/definitions.js'
 export type { QueryState } from './query/state.js'
-export type { BackoffOptions } from './socket/backoff.js'
-export type { WebSocketLike } from './socket/connection.js'
-export type { Limits, Position } from './socket/frames.js'
-export type { ConnectionState, TransportName } from './socket/state.js'
-export type { Token, TokenRequest } from './socket/token.js'
+export type { BackoffOptions } from './util/backoff.js'
+export type { WebSocketLike } from './transport/types.js'
+export type { Limits, Position } from './protocol/frames.js'
+export type { ConnectionState } from './connection/state.js'
+export type { TransportName } from './protocol/frames.js'
+export type { Token, TokenRequest } from './connection/token.js'
 export type { DurableStream } from './stream/stream.js'
 export type { ClosedBy, InitialStream, StreamState } from './stream/types.js'
-export type { CommittedRecord, CommittedRecords, CommittedResult } from './write/committed.js'
-export type { EntityTx } from './write/entity-tx.js'
-export type { DeclaredInput, DeclaredResult, JsonInput, JsonObject, NoInput } from './write/generated.js'
-export type { RecordRef } from './write/tx.js'
+export type { CommittedRecord, CommittedRecords, CommittedResult } from './mutation/committed.js'
+export type { EntityTx } from './mutation/entity-tx.js'
+export type { DeclaredInput, DeclaredResult, JsonInput, JsonObject, NoInput } from './mutation/generated.js'
+export type { RecordRef } from './definitions/tx.js'

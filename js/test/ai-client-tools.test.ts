@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { createChat } from '../src/ai/chat.js'
-import { replyIdOf } from '../src/ai/rows.js'
+import { createChat } from '../src/integrations/ai/chat.js'
+import { replyIdOf } from '../src/integrations/ai/rows.js'
 import { defineQuery } from '../src/index.js'
 import { createTestClient } from '../src/testing/index.js'
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { historyOf } from '../src/ai/history.js'
-import { partsOf } from '../src/ai/parts.js'
-import type { ChatRow, ChatRowStatus, Part } from '../src/ai/types.js'
+import { historyOf } from '../src/integrations/ai/history.js'
+import { partsOf } from '../src/integrations/ai/parts.js'
+import type { ChatRow, ChatRowStatus, Part } from '../src/integrations/ai/types.js'
 
 const providerMetadata = { p: { itemId: 'i' } }
 const text = (text: string) => ({ type: 'text', text })

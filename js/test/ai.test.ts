@@ -1,11 +1,11 @@
 import { readUIMessageStream, simulateReadableStream, type UIMessageChunk } from 'ai'
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { parseRequest } from '../src/ai/action.js'
-import { Draft } from '../src/ai/draft.js'
-import { parsePartial } from '../src/ai/partial-json.js'
-import { endingOf } from '../src/ai/rows.js'
-import type { Part } from '../src/ai/types.js'
+import { parseRequest } from '../src/integrations/ai/action.js'
+import { Draft } from '../src/integrations/ai/draft.js'
+import { parsePartial } from '../src/integrations/ai/partial-json.js'
+import { endingOf } from '../src/integrations/ai/rows.js'
+import type { Part } from '../src/integrations/ai/types.js'
 import { sized } from './settings.js'
 
 const providerMetadata = { p: { signature: 's' } }

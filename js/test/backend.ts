@@ -1,5 +1,5 @@
 import { vi } from 'vitest'
-import { canonical } from '../src/query/checksum.js'
+import { canonical } from '../src/util/checksum.js'
 import type { Order, Predicate } from '../src/match/index.js'
 import type { FakeSocket, Sent } from './fake.js'
 import { sumOf } from './table.js'

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { codes } from '../src/codes.js'
-import { TidewireError } from '../src/error.js'
+import { codes } from '../src/util/codes.js'
+import { TidewireError } from '../src/util/error.js'
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 

@@ -5,7 +5,7 @@ import { type Columns, local } from '../src/local/index.js'
 import { changesOf, corrected } from '../src/local/news.js'
 import { createOutbox } from '../src/local/outbox.js'
 import type { FailedItem } from '../src/local/types.js'
-import type { Shape } from '../src/socket/frames.js'
+import type { Shape } from '../src/protocol/frames.js'
 import * as previous from '../testdata/previous/client.js'
 import {
   Device,

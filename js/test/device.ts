@@ -1,7 +1,7 @@
 import { onTestFinished, vi } from 'vitest'
 import { type ClientOptions, createClient, defineMutation, defineQuery, type QueryRef } from '../src/index.js'
 import { type LocalOptions, local, type OutboxStorage } from '../src/local/index.js'
-import type { Shape } from '../src/socket/frames.js'
+import type { Shape } from '../src/protocol/frames.js'
 import { type FakeSocket, settle, World } from './fake.js'
 import { sumOf } from './table.js'
 import { stubLocalStorage } from './web-storage.js'

@@ -1,6 +1,6 @@
 // @vitest-environment happy-dom
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import type { LinkedClient } from '../src/client.js'
+import type { LinkedClient } from '../src/client/client.js'
 import { inspect, type Inspected } from '../src/devtools/index.js'
 import { defineMutation, defineQuery } from '../src/index.js'
 import { createLocal } from '../src/local/local.js'

@@ -1,6 +1,6 @@
 import { vi } from 'vitest'
 import { type Client, type ClientOptions, createClient, type WebSocketLike } from '../src/index.js'
-import type { PresenceFrame, ServerFrame } from '../src/socket/frames.js'
+import type { PresenceFrame, ServerFrame } from '../src/protocol/frames.js'
 
 export type Sent = { readonly type: string; readonly [member: string]: unknown }
 /** A frame without what the socket fills in. */

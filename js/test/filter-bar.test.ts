@@ -4,7 +4,7 @@ import { type AnyRow, defineQuery } from '../src/index.js'
 import { filtered } from '../src/local/choices.js'
 import { guessMatch } from '../src/local/guess.js'
 import { local } from '../src/local/index.js'
-import type { Shape } from '../src/socket/frames.js'
+import type { Shape } from '../src/protocol/frames.js'
 import { createTestClient } from '../src/testing/index.js'
 import { settle, World } from './fake.js'
 

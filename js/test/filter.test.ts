@@ -6,7 +6,7 @@ import { guessOrder } from '../src/local/guess.js'
 import { bind, borrow } from '../src/local/template.js'
 import type { SharedQuery } from '../src/query/query.js'
 import { spellInput } from '../src/query/spelling.js'
-import type { Shape } from '../src/socket/frames.js'
+import type { Shape } from '../src/protocol/frames.js'
 
 type Template = NonNullable<QueryRef['template']>
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { sameIdentity } from '../src/socket/identity.js'
+import { sameIdentity } from '../src/protocol/identity.js'
 
 const member = 'o:1,plan:1,o%00id%00acme:0'
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { decode, type ServerFrame } from '../src/socket/frames.js'
+import { decode, type ServerFrame } from '../src/protocol/frames.js'
 import { World } from './fake.js'
 
 const file = new URL('../../spec/vectors/messages.json', import.meta.url)

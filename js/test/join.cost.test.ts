@@ -1,11 +1,11 @@
 import { expect, it, vi } from 'vitest'
 import { type Listed, type Prediction, Store } from '../src/local/store.js'
 import { fromSnapshot } from '../src/query/list.js'
-import type { Shape, WireRow } from '../src/socket/frames.js'
+import type { Shape, WireRow } from '../src/protocol/frames.js'
 
 // Work is counted in keys that are encoded and rows that are compared.
 const work = vi.hoisted(() => ({ count: 0 }))
-vi.mock(import('../src/query/checksum.js'), async (original) => {
+vi.mock(import('../src/util/checksum.js'), async (original) => {
   const real = await original()
   const canonical: typeof real.canonical = (value) => {
     work.count++

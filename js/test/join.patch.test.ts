@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { defineMutation, type MutationRef } from '../src/index.js'
 import { local } from '../src/local/index.js'
-import { canonical, checksum } from '../src/query/checksum.js'
+import { canonical, checksum } from '../src/util/checksum.js'
 import { World } from './fake.js'
 import { many, one, shapeOf } from './touch.fixture.js'
 

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
 import { type Listed, Store } from '../src/local/store.js'
 import { fromSnapshot } from '../src/query/list.js'
-import type { RelatedShape, Shape, WireRow } from '../src/socket/frames.js'
-import { temporary } from '../src/write/keys.js'
-import type { Tx } from '../src/write/tx.js'
+import type { RelatedShape, Shape, WireRow } from '../src/protocol/frames.js'
+import { temporary } from '../src/mutation/keys.js'
+import type { Tx } from '../src/definitions/tx.js'
 
 const key = ['id']
 const order = {

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { defineMutation } from '../src/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
-import type { Shape, WireRow } from '../src/socket/frames.js'
+import type { Shape, WireRow } from '../src/protocol/frames.js'
 import { settle, World } from './fake.js'
 import { sumOf } from './table.js'
 import { one, shapeOf } from './touch.fixture.js'

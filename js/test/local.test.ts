@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { LinkedClient } from '../src/client.js'
+import type { LinkedClient } from '../src/client/client.js'
 import { defineMutation, defineQuery } from '../src/index.js'
 import { local } from '../src/local/index.js'
 import { createLocal } from '../src/local/local.js'
 import type { Local, LocalOptions } from '../src/local/types.js'
 import { type Listed, type Prediction, Store } from '../src/local/store.js'
-import type { Columns, Tx } from '../src/write/tx.js'
+import type { Columns, Tx } from '../src/definitions/tx.js'
 import type { OutboxStorage } from '../src/local/write.js'
 import { compareRows, match } from '../src/match/index.js'
 import { fromSnapshot } from '../src/query/list.js'
@@ -63,7 +63,7 @@ async function open(options: LocalOptions = {}, input: { org: number; limit?: nu
   }
   await arrive()
   seen.length = 0
-  return { backend, world, client: world.client, local: (world.client as LinkedClient)._link._local as Local, list, titles, seen, socket, arrive }
+  return { backend, world, client: world.client, local: (world.client as LinkedClient)._context.plugin as Local, list, titles, seen, socket, arrive }
 }
 
 /** A device whose pages keep what they know, with lists and the last user. */
@@ -477,7 +477,7 @@ describe('what a page writes', () => {
     client.channel('news').on('message', () => {})
     await arrive()
     socket.reply({ type: 'subscribed', sid: '2', channel: 'news' })
-    const record = (id: number) => (client as never as { _link: { _local: { _record(ref: object): { getSnapshot(): { row: unknown } } } } })._link._local._record({ of: 'task', id }).getSnapshot().row
+    const record = (id: number) => (client as never as { _context: { plugin: { _record(ref: object): { getSnapshot(): { row: unknown } } } } })._context.plugin._record({ of: 'task', id }).getSnapshot().row
     socket.reply({ type: 'message', channel: 'news', id: 'm', data: { records: [{ of: 'task', id: 9, row: { id: 9, title: 'z' } }, { of: 'task', id: 1, row: { id: 1, title: 'old' } }, null, { of: 4 }] } })
     expect([record(9), record(1)]).toEqual([{ id: 9, title: 'z' }, { id: 1, org: 1, pos: 10, title: 'b' }])
   })
@@ -586,8 +586,8 @@ describe('what a page writes', () => {
         await arrive()
       }
     }
-    for (const title of ['x', 'y']) page._mutate(retitle({ id: 0, title }))
-    page._mutate(remove({ id: 1 }))
+    for (const title of ['x', 'y']) page.mutate(retitle({ id: 0, title }))
+    page.mutate(remove({ id: 1 }))
     await settle()
     expect([titles(), await page._undo(), titles()]).toEqual(['ycd', true, 'ybcd'])
     await done()
@@ -597,11 +597,11 @@ describe('what a page writes', () => {
     await done()
     expect([await page._undo(), titles(), backend.rows.get(0)?.title]).toEqual([false, 'abcd', 'a'])
 
-    page._mutate(remove({ id: 2 }))
+    page.mutate(remove({ id: 2 }))
     await done()
     expect([titles(), await page._undo(), titles()]).toEqual(['abd', true, 'abcd'])
     await done()
-    page._mutate(retitle({ id: 3, title: 'mine' }))
+    page.mutate(retitle({ id: 3, title: 'mine' }))
     await done()
     backend.commit(() => backend.rows.set(3, { id: 3, org: 1, pos: 30, title: 'theirs' }))
     await arrive()

@@ -1,6 +1,6 @@
 // What lookups must not cost: unbounded waits, rows of a read or a window, and edits.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { rowsHook } from '../src/bind.js'
+import { rowsHook } from '../src/bindings/hooks.js'
 import { defineMutation } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
 import { Device, endFakeTimers, type Filter, type Issue, issues, type Tab } from './device.js'

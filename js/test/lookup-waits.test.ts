@@ -1,6 +1,6 @@
 // What else happens while rows wait for a lookup.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import type { LinkedClient } from '../src/client.js'
+import type { LinkedClient } from '../src/client/client.js'
 import { defineMutation } from '../src/index.js'
 import { type Columns, local } from '../src/local/index.js'
 import { WITHDRAWN } from '../src/query/list.js'
@@ -96,7 +96,7 @@ describe.each([false, true])('with instant: %s', (instant) => {
     ],
     ['a refusal', ({ reply }) => reply({ type: 'unsubscribed', code: 'TOPIC_FORBIDDEN' })],
     ['a sign-out', (_, { client }) => client.signOut()],
-    ['a sign-out in another tab', (_, { client }) => (client as LinkedClient)._link._connection._signOut()],
+    ['a sign-out in another tab', (_, { client }) => (client as LinkedClient)._context.connection._signOut()],
     ['a sign-out that discards writes', (_, { client }) => client.signOut({ unsent: 'discard' })],
     [
       'another user',

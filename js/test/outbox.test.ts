@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { TidewireError } from '../src/error.js'
+import { TidewireError } from '../src/util/error.js'
 import { StoredLists } from '../src/local/stored-lists.js'
 import { createOutbox } from '../src/local/outbox.js'
 import type { Outbox, OutboxOptions, OutboxStorage, Outcome, Write } from '../src/local/write.js'

@@ -1,5 +1,5 @@
-import { createStore } from '../src/held/observable.js'
-import type { TidewireError } from '../src/error.js'
+import { createStore } from '../src/util/observable.js'
+import type { TidewireError } from '../src/util/error.js'
 import { withdrawn } from '../src/local/outbox-rows.js'
 import type { FailedWrite, Outbox, OutboxOptions, OutboxState, Write } from '../src/local/write.js'
 

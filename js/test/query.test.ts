@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { canonical, checksum } from '../src/query/checksum.js'
+import { canonical, checksum } from '../src/util/checksum.js'
 import { type Sent, settle, World } from './fake.js'
 import { type Card, skippingResponse, sumOf, Table } from './table.js'
 import { testSeed } from './settings.js'

@@ -3,7 +3,7 @@ import { act, createElement as h, memo, type ReactNode, StrictMode, useState } f
 import { createRoot, type Root } from 'react-dom/client'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { defineChannel, defineQuery } from '../src/index.js'
-import { useEvents, useLiveQuery, usePresence } from '../src/react.js'
+import { useEvents, useLiveQuery, usePresence } from '../src/bindings/react.js'
 import { type FakeSocket, World } from './fake.js'
 import { type Card, Table } from './table.js'
 

@@ -7,7 +7,7 @@ import {
   type QueryObserverOptions,
 } from '@tanstack/query-core'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { LinkedClient } from '../src/client.js'
+import type { LinkedClient } from '../src/client/client.js'
 import { keepFresh, whenChanged } from '../src/refetch/index.js'
 import { type Sent, World } from './fake.js'
 
@@ -163,7 +163,7 @@ describe('keepFresh', () => {
 
   it('sends no ticket through the shared worker of an earlier release', async () => {
     const page = await Page.open()
-    const { _state: state } = (page.client as LinkedClient)._link._connection
+    const { _state: state } = (page.client as LinkedClient)._context.connection
     state._set({ ...state.getSnapshot(), tabs: 'shared' })
     page.observe('a')
     await pass(1100)

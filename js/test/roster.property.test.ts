@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { PresenceFrame, WireMember } from '../src/socket/frames.js'
+import type { PresenceFrame, WireMember } from '../src/protocol/frames.js'
 import { NOBODY, type Roster, rosterAfter } from '../src/channel/roster.js'
 import { sized } from './settings.js'
 

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, expectTypeOf, it, vi } from 'vitest'
 import * as generated from '../../internal/cli/testdata/types-channels.gen.js'
 import { defineChannel, defineEntity, defineMutation, type QueryRef } from '../src/index.js'
-import { type Backend, createBackend } from '../src/server.js'
+import { type Backend, createBackend } from '../src/server/index.js'
 
 const room = defineChannel('room.{id}').types<{
   message: { text: string }

@@ -1,6 +1,6 @@
 import { Webhook } from 'standardwebhooks'
 import { describe, expect, it, vi } from 'vitest'
-import { createBackend, type HandlerOptions, Refusal } from '../src/server.js'
+import { createBackend, type HandlerOptions, Refusal } from '../src/server/index.js'
 
 const SECRET = `whsec_${btoa('the-secret-that-the-backend-has')}`
 const OTHER = `whsec_${btoa('another-secret-0123456789')}`

@@ -2,7 +2,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { defineChannel, defineQuery } from '../src/index.js'
-import { type Actor, read } from '../src/server.js'
+import { type Actor, read } from '../src/server/index.js'
 
 const board = defineQuery<{ list: number }>('board')
 const chat = defineChannel('chat.{room}')

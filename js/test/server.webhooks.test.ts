@@ -1,6 +1,6 @@
 import { Webhook } from 'standardwebhooks'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { createBackend } from '../src/server.js'
+import { createBackend } from '../src/server/index.js'
 
 const SECRET = `whsec_${btoa('the-secret-that-the-backend-has')}`
 

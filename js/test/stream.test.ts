@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { chatTransport } from '../src/ai.js'
-import type { ClientWithStreams } from '../src/client.js'
-import { createStream } from '../src/server.js'
+import { chatTransport } from '../src/integrations/ai/index.js'
+import type { ClientWithStreams } from '../src/client/client.js'
+import { createStream } from '../src/server/index.js'
 import { settle, World } from './fake.js'
 
 beforeEach(() => void vi.useFakeTimers())

@@ -1,4 +1,4 @@
-import { canonical, checksum } from '../src/query/checksum.js'
+import { canonical, checksum } from '../src/util/checksum.js'
 import type { FakeSocket, Sent } from './fake.js'
 
 export type Card = { readonly id: number; readonly n: string }

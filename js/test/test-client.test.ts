@@ -3,7 +3,7 @@ import { act, createElement } from 'react'
 import { createRoot } from 'react-dom/client'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { defineMutation, defineQuery, type QueryRef, TidewireError } from '../src/index.js'
-import { useLiveQuery, useOutbox, usePresence, useStream } from '../src/react.js'
+import { useLiveQuery, useOutbox, usePresence, useStream } from '../src/bindings/react.js'
 import { createTestClient } from '../src/testing/index.js'
 
 Object.assign(globalThis, { IS_REACT_ACT_ENVIRONMENT: true })

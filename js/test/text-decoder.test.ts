@@ -1,6 +1,6 @@
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { Utf8Decoder } from '../src/native/text-decoder.js'
+import { Utf8Decoder } from '../src/util/native/text-decoder.js'
 import { testSeed } from './settings.js'
 
 // These bytes lie at the edges of the ranges of UTF-8.

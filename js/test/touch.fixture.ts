@@ -2,8 +2,8 @@
 import { type Listed, type Prediction, Store } from '../src/local/store.js'
 import type { Order, Predicate, PredicateNode } from '../src/match/index.js'
 import { fromSnapshot } from '../src/query/list.js'
-import type { RelatedShape, Shape, WireRow } from '../src/socket/frames.js'
-import type { Tx } from '../src/write/tx.js'
+import type { RelatedShape, Shape, WireRow } from '../src/protocol/frames.js'
+import type { Tx } from '../src/definitions/tx.js'
 
 const engine = 'postgresql'
 const key = ['id']

@@ -8,9 +8,9 @@
  */
 import { expect, it } from 'vitest'
 import { Store } from '../src/local/store.js'
-import type { Shape, WireRow } from '../src/socket/frames.js'
-import { temporary } from '../src/write/keys.js'
-import type { Tx } from '../src/write/tx.js'
+import type { Shape, WireRow } from '../src/protocol/frames.js'
+import { temporary } from '../src/mutation/keys.js'
+import type { Tx } from '../src/definitions/tx.js'
 import { generator } from './random.js'
 import { sized, testSeed } from './settings.js'
 import * as fixture from './touch.fixture.js'

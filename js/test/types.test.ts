@@ -2,8 +2,8 @@ import { describe, expectTypeOf, it } from 'vitest'
 import { ref } from 'vue'
 import { type Channel, type Client, type ConnectionState, defineChannel, defineQuery, type ListedMessage, type Message, type ParamNames, type Presence, type Published, type QueryState, type RosterHandle } from '../src/index.js'
 import { board as written, openCards } from '../../internal/cli/testdata/types.gen.js'
-import { type PresenceHook, useEvents, useLiveQuery, useMessages, usePresence } from '../src/react.js'
-import * as vue from '../src/vue.js'
+import { type PresenceHook, useEvents, useLiveQuery, useMessages, usePresence } from '../src/bindings/react.js'
+import * as vue from '../src/bindings/vue.js'
 
 interface Post {
   text: string

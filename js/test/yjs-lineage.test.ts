@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import * as Y from 'yjs'
-import { originOf } from '../src/yjs/lineage.js'
+import { originOf } from '../src/integrations/yjs/lineage.js'
 
 const vectorOf = (clocks: object) => new Map(Object.entries(clocks).map(([client, clock]) => [Number(client), clock]))
 const encode = (clocks: object) => btoa(String.fromCharCode(...Y.encodeStateVector(vectorOf(clocks))))

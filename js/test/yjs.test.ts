@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import { HocuspocusProvider } from '@hocuspocus/provider'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { createClient } from '../src/index.js'
-import { openDocument } from '../src/yjs/index.js'
-import { UNSAVED_BYTES, UnsavedDocuments } from '../src/yjs/unsaved.js'
+import { openDocument } from '../src/integrations/yjs/index.js'
+import { UNSAVED_BYTES, UnsavedDocuments } from '../src/integrations/yjs/unsaved.js'
 
 // npm refuses to install a package whose optional peer is present in another version.
 it('installs beside any version of the packages that applications used without it', () => {

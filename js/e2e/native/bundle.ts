@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { createContext, Script } from 'node:vm'
 import type { ReactNode } from 'react'
 import { inject } from 'vitest'
-import type { ClientWithStreams } from '../../src/client.js'
+import type { ClientWithStreams } from '../../src/client/client.js'
 
 /** A tree that React's test renderer has mounted. */
 interface Rendered {
@@ -13,8 +13,8 @@ interface Rendered {
 
 interface Modules {
   tidewire: typeof import('../../src/index.js')
-  'tidewire/ai': typeof import('../../src/ai.js')
-  'tidewire/ai/react': typeof import('../../src/ai/react.js')
+  'tidewire/ai': typeof import('../../src/integrations/ai/index.js')
+  'tidewire/ai/react': typeof import('../../src/integrations/ai/react.js')
   'tidewire/local': typeof import('../../src/local/index.js')
   react: typeof import('react')
   'react-test-renderer': { create(element: ReactNode): Rendered }

@@ -16,5 +16,5 @@ for (const name of [...TIME, 'fetch', 'console', 'Math', 'Error', 'localStorage'
 Math.random = generator(testSeed())
 
 vi.doMock('../../src/index.js', () => load('tidewire'))
-vi.doMock('../../src/ai.js', () => load('tidewire/ai'))
+vi.doMock('../../src/integrations/ai/index.js', () => load('tidewire/ai'))
 vi.doMock('../../src/local/index.js', () => load('tidewire/local'))

@@ -1,32 +1,16 @@
-import { TidewireError } from '../error.js'
-import { defined } from '../held/defined.js'
-import { type ChannelTypes, isName, type TypeOf } from '../held/definitions.js'
-import type { Disposes, Unsubscribe } from '../held/dispose.js'
-import { createHold, type Standing } from '../held/hold.js'
-import { createListeners, createStore, disposer, type ListenOptions, type Observable, report, type Store } from '../held/observable.js'
-import type { Link } from '../link.js'
-import type { Position, ServerFrame, SubscribedFrame } from '../socket/frames.js'
-import { createTimer } from '../socket/timer.js'
+import type { ChannelContext } from './publisher.js'
+import type { Message } from './messages.js'
+import { TidewireError } from '../util/error.js'
+import { defined } from '../util/defined.js'
+import { type ChannelTypes, isName, type TypeOf } from '../definitions/definitions.js'
+import type { Disposes, Unsubscribe } from '../util/dispose.js'
+import { createHold, type Standing } from '../subscription/lifecycle.js'
+import { createListeners, createStore, disposer, type ListenOptions, type Observable, report, type Store } from '../util/observable.js'
+import type { Position, ServerFrame, SubscribedFrame } from '../protocol/frames.js'
+import { createTimer } from '../util/timer.js'
 import { createMessages, type Messages, type MessagesOptions } from './messages.js'
 import { createPresence, JOIN, MESSAGES, type Mode, OBSERVE, type Presence, type RosterHandle, type RosterState } from './presence.js'
 import type { Published, PublishOptions } from './publisher.js'
-
-/** A message of a channel. */
-export interface Message<Data = unknown> {
-  readonly channel: string
-  /** The publisher's id of the message, or one made by the server. */
-  readonly id: string
-  readonly data: Data
-  /** Who published it; absent for a backend. `actor` is absent for an anonymous session. */
-  readonly from?: { readonly actor?: string; readonly session: string }
-  /** What it replaces, on channels that keep the latest of each key. */
-  readonly key?: string
-  /**
-   * Its place in the channel's history: 1, 2, 3 … within one epoch. Absent on channels without
-   * history.
-   */
-  readonly offset?: number
-}
 
 /**
  * This connection was too slow: so many messages of the channel were dropped for it, where the
@@ -142,10 +126,10 @@ const LOCATE = -1
  * The one implementation of {@link Channel}. Its owner is the client, which hands it the frames of
  * its channel while it is in use.
  */
-export function createSharedChannel(name: string, link: Link) {
-  const { _connection: connection, _publisher: publisher } = link
+export function createSharedChannel(name: string, context: ChannelContext) {
+  const { connection, publisher } = context
   const { _queue: queue } = connection
-  const state: Store<ChannelState> = createStore({ status: 'idle' }, undefined, (watched) => link._keep(state, self, watched))
+  const state: Store<ChannelState> = createStore({ status: 'idle' }, undefined, (watched) => context.pin(state, self, watched))
   const events = { message: createListeners<[Message]>(), skipped: createListeners<[Skipped]>(), lost: createListeners<[Lost]>() }
   let listening = 0
   let sid: string | undefined // undefined with a level: refused
@@ -186,13 +170,13 @@ export function createSharedChannel(name: string, link: Link) {
       name,
       _wanted: wanted,
       _ask: ask,
-      _use: (used) => link._use(name, self, used),
+      _use: (used) => (used ? context.attach : context.detach)(name, self),
       _show: show,
       _busy: () => state._busy() || list._busy(),
     },
     invalid,
   )
-  const roster = createPresence(name, link, hold, () => subscribe(true), (watched) => link._keep(roster, self, watched))
+  const roster = createPresence(name, context, hold, () => subscribe(true), (watched) => context.pin(roster, self, watched))
   const list = createMessages({
     _standing: hold._standing,
     _live: () => live,
@@ -231,7 +215,7 @@ export function createSharedChannel(name: string, link: Link) {
     if (previous) queue._control({ type: 'unsubscribe', sid: previous })
     end()
     if (!level) return
-    sid = link._next()
+    sid = context.nextId()
     locate()
   }
 
@@ -427,10 +411,10 @@ export function createSharedChannel(name: string, link: Link) {
       return position
     },
 
-    _ready: hold._settle,
-    _again: hold._again,
+    onConnect: hold._settle,
+    onReauthorize: hold._again,
 
-    _lost(): void {
+    onDisconnect(): void {
       if (!hold._level && !wanted()) return
       end()
       hold._lost()
@@ -449,7 +433,7 @@ export function createSharedChannel(name: string, link: Link) {
      * A heartbeat: repeats the subscription if the roster depends on it, or if an answer is
      * missing.
      */
-    _beat(): void {
+    onHeartbeat(): void {
       const missing = roster._waiting && hold._level !== MESSAGES
       if (locating) {
         asked = []
@@ -460,11 +444,11 @@ export function createSharedChannel(name: string, link: Link) {
       read()
     },
 
-    _take(frame: ServerFrame): void {
+    onFrame(frame: ServerFrame): void {
       switch (frame.type) {
         case 'message': {
           const { type: _, ...message } = frame
-          take(link._share(message))
+          take(context.freeze(message))
           return
         }
         case 'published':
@@ -478,7 +462,7 @@ export function createSharedChannel(name: string, link: Link) {
           return
         case 'presence':
         case 'state':
-          if (hold._level >= OBSERVE) roster._take(link._share(frame))
+          if (hold._level >= OBSERVE) roster._take(context.freeze(frame))
           return
         case 'granted':
           if (frame.sid === standby) hold._again()
@@ -488,7 +472,7 @@ export function createSharedChannel(name: string, link: Link) {
           if (frame.sid === standby) hold._again()
           if (frame.sid !== sid) return
           live = true
-          if ('data' in frame) initial = { data: link._share(frame.data) }
+          if ('data' in frame) initial = { data: context.freeze(frame.data) }
           show()
           roster._live(hold._level === JOIN)
           located(frame)

@@ -1,13 +1,12 @@
-import type { TidewireError } from '../error.js'
-import { defined } from '../held/defined.js'
-import type { Standing } from '../held/hold.js'
-import { belongsTo } from '../held/initial.js'
-import { createStore, disposer, type Observable } from '../held/observable.js'
-import type { Connection } from '../socket/connection.js'
-import type { Position } from '../socket/frames.js'
-import { randomId } from '../socket/id.js'
-import { createTimer } from '../socket/timer.js'
-import type { Message } from './channel.js'
+import type { TidewireError } from '../util/error.js'
+import { defined } from '../util/defined.js'
+import type { Standing } from '../subscription/lifecycle.js'
+import { belongsTo } from '../definitions/initial.js'
+import { createStore, disposer, type Observable } from '../util/observable.js'
+import type { Connection } from '../connection/connection.js'
+import type { Position } from '../protocol/frames.js'
+import { randomId } from '../util/id.js'
+import { createTimer } from '../util/timer.js'
 import type { Published, PublishOptions } from './publisher.js'
 
 /** A message in a list. It is the same object until it changes. */
@@ -369,3 +368,20 @@ function copy<T>(data: T): T {
 }
 
 export type MessageLog = ReturnType<typeof createMessages>
+
+/** A message of a channel. */
+export interface Message<Data = unknown> {
+  readonly channel: string
+  /** The publisher's id of the message, or one made by the server. */
+  readonly id: string
+  readonly data: Data
+  /** Who published it; absent for a backend. `actor` is absent for an anonymous session. */
+  readonly from?: { readonly actor?: string; readonly session: string }
+  /** What it replaces, on channels that keep the latest of each key. */
+  readonly key?: string
+  /**
+   * Its place in the channel's history: 1, 2, 3 … within one epoch. Absent on channels without
+   * history.
+   */
+  readonly offset?: number
+}

@@ -1,13 +1,13 @@
-import { disposable } from '../held/dispose.js'
-import type { TidewireError } from '../error.js'
-import { defined } from '../held/defined.js'
-import type { Hold, Standing, Status } from '../held/hold.js'
-import { createStore, disposer, type ListenOptions, type Observable } from '../held/observable.js'
-import { createRepair } from '../held/repair.js'
-import type { Link } from '../link.js'
-import type { PresenceFrame, PresenceRequest, StateFrame } from '../socket/frames.js'
-import { checkSize, encodeJSON } from '../socket/json.js'
-import { createTimer } from '../socket/timer.js'
+import type { ChannelContext } from './publisher.js'
+import { disposable } from '../util/dispose.js'
+import type { TidewireError } from '../util/error.js'
+import { defined } from '../util/defined.js'
+import type { Hold, Standing, Status } from '../subscription/lifecycle.js'
+import { createStore, disposer, type ListenOptions, type Observable } from '../util/observable.js'
+import { createRepair } from '../subscription/repair.js'
+import type { PresenceFrame, PresenceRequest, StateFrame } from '../protocol/frames.js'
+import { checkSize, encodeJSON } from '../util/json.js'
+import { createTimer } from '../util/timer.js'
 import { type Member, NOBODY, rosterAfter } from './roster.js'
 
 /**
@@ -94,9 +94,9 @@ export const JOIN = 3
  * The presence of one channel: its roster, and what this session says about itself. Handles share
  * it.
  */
-export function createPresence(channel: string, link: Link, hold: Pick<Hold, '_changed' | '_standing'>, askAgain: () => void, watched: (watched: boolean) => void) {
+export function createPresence(channel: string, context: ChannelContext, hold: Pick<Hold, '_changed' | '_standing'>, askAgain: () => void, watched: (watched: boolean) => void) {
   const { getSnapshot, subscribe, _set: set } = createStore<RosterState>({ status: 'idle', ...NOBODY }, undefined, watched)
-  const { _connection: connection } = link
+  const { connection } = context
   let roster = NOBODY
   let error: TidewireError | undefined
 
@@ -117,7 +117,7 @@ export function createPresence(channel: string, link: Link, hold: Pick<Hold, '_c
     if (!joinedLive || self._mode !== JOIN) return
     send('presence')
     if (stateTimer._on || newest('state') === told.state) return
-    stateTimer._set(link._stateIntervalMs, tell)
+    stateTimer._set(context.stateIntervalMs, tell)
     send('state')
   }
 
@@ -249,7 +249,7 @@ export function createPresence(channel: string, link: Link, hold: Pick<Hold, '_c
       const isSnapshot = frame.type === 'presence' && frame.snapshot
       if (isSnapshot) error = undefined
       roster = rosterAfter(roster, frame)
-      link._share(roster.members)
+      context.freeze(roster.members)
       if (isSnapshot) repair._cancel()
       else if (roster.version > version) repair._reset()
       else if (synced && !roster._synced) repair._request()

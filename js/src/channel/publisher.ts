@@ -1,12 +1,13 @@
-import type { Connection } from '../socket/connection.js'
-import { TidewireError } from '../error.js'
-import type { PublishedFrame, RefusedFrame } from '../socket/frames.js'
-import { abortReason } from '../platform.js'
-import { randomId } from '../socket/id.js'
-import { checkSize, encodeJSON } from '../socket/json.js'
-import type { Entry } from '../socket/queue.js'
-import { disposer } from '../held/observable.js'
-import { createTimer, type Timer } from '../socket/timer.js'
+import type { Context } from '../subscription/context.js'
+import type { Connection } from '../connection/connection.js'
+import { TidewireError } from '../util/error.js'
+import type { PublishedFrame, RefusedFrame } from '../protocol/frames.js'
+import { abortReason } from '../util/platform.js'
+import { randomId } from '../util/id.js'
+import { checkSize, encodeJSON } from '../util/json.js'
+import type { Entry } from '../connection/queue.js'
+import { disposer } from '../util/observable.js'
+import { createTimer, type Timer } from '../util/timer.js'
 
 /** Matches half of a surrogate pair, and the character to which the server decodes it. */
 const MALFORMED = /[\ud800-\udfff\ufffd]/u
@@ -195,3 +196,9 @@ export function createPublisher(connection: Connection) {
 }
 
 export type Publisher = ReturnType<typeof createPublisher>
+
+/** What channels need of their client. */
+export interface ChannelContext extends Context {
+  readonly publisher: Publisher
+  readonly stateIntervalMs: number
+}

@@ -1,4 +1,4 @@
-import type { PresenceFrame, StateFrame } from '../socket/frames.js'
+import type { PresenceFrame, StateFrame } from '../protocol/frames.js'
 
 /** One actor, or one anonymous session, that is present in a channel. */
 export interface Member<P = unknown, S = unknown> {

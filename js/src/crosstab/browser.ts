@@ -1,4 +1,4 @@
-import { randomId } from '../socket/id.js'
+import { randomId } from '../util/id.js'
 import { attempt } from './identity.js'
 import type { ChannelPort, KeyValue, Locks, PageEvent, Platform, WorkerPort } from './platform.js'
 

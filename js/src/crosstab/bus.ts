@@ -1,6 +1,6 @@
-import { createListeners, disposer, type ListenOptions, report } from '../held/observable.js'
+import { createListeners, disposer, type ListenOptions, report } from '../util/observable.js'
 import { createStore, type Observable } from './observable.js'
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 import { browserPlatform, inBrowser } from './browser.js'
 import { copyData } from './clone.js'
 import type { ClusterSnapshot, Coordinator, CoordinatorEvents, Mode } from './coordinator.js'

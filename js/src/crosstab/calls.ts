@@ -1,4 +1,4 @@
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 import type { Context, Queries } from './context.js'
 import { fromWire, type Message } from './messages.js'
 import type { Topic } from './topic.js'

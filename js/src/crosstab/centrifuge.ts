@@ -1,6 +1,6 @@
 import { Centrifuge, type Options, type PublicationContext, type SubscribedContext, type Subscription, UnauthorizedError } from 'centrifuge'
-import type { WebSocketLike } from '../socket/connection.js'
-import { TidewireError } from '../error.js'
+import type { WebSocketLike } from '../transport/types.js'
+import { TidewireError } from '../util/error.js'
 import { throughJSON } from './clone.js'
 import { watchSockets } from './sockets.js'
 import type { DataBusTransport, Position, PublishOptions, TransportEvents } from './transport.js'

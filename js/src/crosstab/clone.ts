@@ -1,5 +1,5 @@
-import { TidewireError } from '../error.js'
-import { encodeJSON } from '../socket/json.js'
+import { TidewireError } from '../util/error.js'
+import { encodeJSON } from '../util/json.js'
 import type { DataBusTransport } from './transport.js'
 
 /**

@@ -1,4 +1,4 @@
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 import type { WorkerRecord, WorkerRoute } from './coordinator.js'
 import { PROTOCOL } from './names.js'
 import type { Position, Publication } from './transport.js'

@@ -1,4 +1,4 @@
-import { createListeners } from '../held/observable.js'
+import { createListeners } from '../util/observable.js'
 
 /** A value that changes. */
 export interface Observable<T> {

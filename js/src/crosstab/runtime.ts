@@ -1,4 +1,4 @@
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 import { browserPlatform } from './browser.js'
 import { ANSWER_MS, createCalls } from './calls.js'
 import { copyData } from './clone.js'

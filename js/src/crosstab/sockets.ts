@@ -1,4 +1,4 @@
-import type { WebSocketLike } from '../socket/connection.js'
+import type { WebSocketLike } from '../transport/types.js'
 
 const CLOSE_MS = 1000
 

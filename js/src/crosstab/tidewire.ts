@@ -1,11 +1,12 @@
-import type { BackoffOptions } from '../socket/backoff.js'
-import type { Message, SharedChannel } from '../channel/channel.js'
-import { type Core, createCore } from '../core.js'
-import type { WebSocketLike } from '../socket/connection.js'
-import { TidewireError } from '../error.js'
-import type { Standing } from '../held/hold.js'
-import type { Wake } from '../socket/wake.js'
-import { fromFailure, toFailure } from './worker/failure.js'
+import type { BackoffOptions } from '../util/backoff.js'
+import type { SharedChannel } from '../channel/channel.js'
+import type { Message } from '../channel/messages.js'
+import { type Core, createCore } from '../client/core.js'
+import type { WebSocketLike } from '../transport/types.js'
+import { TidewireError } from '../util/error.js'
+import type { Standing } from '../subscription/lifecycle.js'
+import type { Wake } from '../util/platform.js'
+import { fromFailure, toFailure } from './failure.js'
 import { throughJSON } from './clone.js'
 import { watchSockets } from './sockets.js'
 import type { DataBusTransport, Position, SendOptions, TransportEvents } from './transport.js'
@@ -109,7 +110,7 @@ export class TidewireTransport implements DataBusTransport<TidewireConfig> {
     const client = this.#client
     if (!client || !subscription) return
     this.#subscriptions.delete(topic)
-    const asked = client._link._connection._connected && subscription.channel.state.getSnapshot().status !== 'refused'
+    const asked = client._context.connection._connected && subscription.channel.state.getSnapshot().status !== 'refused'
     subscription.end()
     if (!asked) return
     const { _active: active } = client
@@ -119,7 +120,7 @@ export class TidewireTransport implements DataBusTransport<TidewireConfig> {
         if (active.get(topic) === waiter) active.delete(topic)
         resolve()
       }
-      const waiter = { _take: ({ type }: { readonly type: string }) => type === 'unsubscribed' && ended(), _lost: ended, _ready() {}, _again() {}, _beat() {} }
+      const waiter = { onFrame: ({ type }: { readonly type: string }) => type === 'unsubscribed' && ended(), onDisconnect: ended, onConnect() {} }
       this.#ending.set(topic, ended)
       active.set(topic, waiter)
     })
@@ -138,7 +139,7 @@ export class TidewireTransport implements DataBusTransport<TidewireConfig> {
 
   /** What the page heard, when this is in a worker. */
   wake(wake: Wake): void {
-    this.#client?._link._connection._woken(wake)
+    this.#client?._context.connection._woken(wake)
   }
 
   #listen(channel: SharedChannel, topic: string, from: Position | undefined): Subscription {
@@ -188,7 +189,7 @@ export class TidewireTransport implements DataBusTransport<TidewireConfig> {
       channel,
       end() {
         for (const off of offs) off()
-        channel._ready()
+        channel.onConnect()
       },
     }
     return subscription

@@ -1,4 +1,4 @@
-import { createListeners } from '../held/observable.js'
+import { createListeners } from '../util/observable.js'
 import type { Platform } from './platform.js'
 
 /** The distribution of what was measured in an interval, in milliseconds. */

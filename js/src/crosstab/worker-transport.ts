@@ -1,4 +1,4 @@
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 import type { WorkerKind } from './worker/create.js'
 import { WorkerLink } from './worker/link.js'
 import { BUILD } from './worker/messages.js'

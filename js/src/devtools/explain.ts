@@ -5,8 +5,8 @@ import { type Obstacle, prove } from '../local/selection.js'
 import type { Store } from '../local/store.js'
 import { bind } from '../local/template.js'
 import type { SharedQuery } from '../query/query.js'
-import type { Shape } from '../socket/frames.js'
-import type { Columns } from '../write/tx.js'
+import type { Shape } from '../protocol/frames.js'
+import type { Columns } from '../definitions/tx.js'
 
 const OBSTACLES: Readonly<Record<Obstacle, string>> = {
   rules: 'has access rules of its own',

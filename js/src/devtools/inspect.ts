@@ -1,11 +1,12 @@
-import { type Client, type LinkedClient, theClient } from '../client.js'
-import type { Status } from '../held/hold.js'
-import { createStore, type Observable } from '../held/observable.js'
-import type { Columns } from '../write/tx.js'
+import type { Local } from '../local/types.js'
+import { type Client, type LinkedClient, theClient } from '../client/client.js'
+import type { Status } from '../subscription/lifecycle.js'
+import { createStore, type Observable } from '../util/observable.js'
+import type { Columns } from '../definitions/tx.js'
 import type { FailedWrite, Write } from '../local/write.js'
-import { canonical } from '../query/checksum.js'
+import { canonical } from '../util/checksum.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
-import type { ConnectionState } from '../socket/state.js'
+import type { ConnectionState } from '../connection/state.js'
 import { explain } from './explain.js'
 
 export interface InspectOptions {
@@ -108,7 +109,7 @@ export function inspect(client?: Client, { values = false }: InspectOptions = {}
 }
 
 function createInspector(client: LinkedClient) {
-  const { connection, _hub: hub, _link: link } = client
+  const { connection, _hub: hub, _context: context } = client
   let noted = new Map<string, InspectedEvent>()
   let events: readonly InspectedEvent[] = []
 
@@ -116,9 +117,9 @@ function createInspector(client: LinkedClient) {
 
   /** Returns why a query had no local answer. The reason stays once the server has answered. */
   function whyNotInstant(query: SharedQuery): string | undefined {
-    const { _local: local } = link
+    const local = context.plugin as Local | undefined
     if (query._provisional?.rows.length) reasons.delete(query)
-    else if (local?._instant && query._listening && query._lacksRows && query._status === 'loading') {
+    else if (local?.instant && query._listening && query._lacksRows && query._status === 'loading') {
       reasons.set(query, explain(query, queriesOf(client), local._store))
     }
     return reasons.get(query)
@@ -153,7 +154,7 @@ function createInspector(client: LinkedClient) {
       queries.push({ name, status, since, code, rows: rows.length, version: list?._version, drifts, ...(notInstant && { notInstant }), values })
     })
 
-    const { _outbox: outbox, _shown: shown = new Map<string, never>(), _store: store } = link._local ?? {}
+    const { _outbox: outbox, _shown: shown = new Map<string, never>(), _store: store } = (context.plugin as Local | undefined) ?? {}
     const { pending = [], failed = [], sending = false, durable = false } = outbox?.getSnapshot() ?? {}
     const writes = [...pending, ...failed].map((write: Write & Partial<Pick<FailedWrite, 'error'>>): InspectedWrite => {
       const { key, name, input, at, tries = 0, sentAt, error } = write

@@ -1,4 +1,4 @@
-import type { Client } from '../client.js'
+import type { Client } from '../client/client.js'
 import { inspect, type Inspected } from './inspect.js'
 
 const STYLE = `

@@ -5,7 +5,7 @@
  * Instead a write refers to an earlier one with the same `before`, and takes over its value when
  * that one ends. An earlier client ignores the reference, and at worst reports a conflict.
  */
-import { TEMPORARY } from '../write/temporary.js'
+import { TEMPORARY } from '../mutation/temporary.js'
 import type { Write } from './write.js'
 
 export interface Sharing extends Write {

@@ -1,5 +1,5 @@
-import type { LinkedClient } from '../client.js'
-import { canonical } from '../query/checksum.js'
+import type { LinkedClient } from '../client/client.js'
+import { canonical } from '../util/checksum.js'
 import { CORRECTED, digest, type List, WITHDRAWN } from '../query/list.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
 import { stringify } from './disk.js'
@@ -134,7 +134,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
   /** Stored rows may have crashed their view. Only a new result ends that for the next visit. */
   function refresh(): void {
     for (const query of unconfirmed) {
-      const isAbandoned = query._unused() && client._link._connection._connected
+      const isAbandoned = query._unused() && client._context.connection._connected
       if (isAbandoned || !query._waiting) unconfirmed.delete(query)
       if (isAbandoned) client.read({ query: query.name, input: query._input as never }, { offline: false }).catch(() => {})
     }

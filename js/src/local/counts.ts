@@ -9,11 +9,11 @@
  * patch to 9 allows 9 and 10, and shows 9.
  */
 import { match } from '../match/index.js'
-import { canonical } from '../query/checksum.js'
-import type { CountedRows, Totals, WireRow } from '../socket/frames.js'
-import { pick } from '../write/conflict.js'
-import { renamed } from '../write/keys.js'
-import type { Columns, RecordId } from '../write/tx.js'
+import { canonical } from '../util/checksum.js'
+import type { CountedRows, Totals, WireRow } from '../protocol/frames.js'
+import { pick } from '../mutation/conflict.js'
+import { renamed } from '../mutation/keys.js'
+import type { Columns, RecordId } from '../definitions/tx.js'
 import { leavesOf } from './conditions.js'
 import type { Parent } from './context.js'
 import { filterOf } from './membership.js'

@@ -1,5 +1,5 @@
-import { deviceStorage } from '../platform.js'
-import { createTimer } from '../socket/timer.js'
+import { deviceStorage } from '../util/platform.js'
+import { createTimer } from '../util/timer.js'
 import type { OutboxStorage } from './write.js'
 
 /** Texts by key, within one step. */

@@ -1,6 +1,6 @@
 import { CORRECTED } from '../query/list.js'
 import type { SharedQuery } from '../query/query.js'
-import type { RowsFrame, Shape } from '../socket/frames.js'
+import type { RowsFrame, Shape } from '../protocol/frames.js'
 import type { Arrivals } from './arrivals.js'
 import { entitiesOf } from './conditions.js'
 import type { Lookups } from './lookups.js'
@@ -77,7 +77,7 @@ export class FirstResults {
         this.#give(query, snapshot)
         this.#arrivals._restart(query)
       }
-      for (const frame of later) query._take(frame)
+      for (const frame of later) query.onFrame(frame)
       query._show()
       released()
     }
@@ -103,7 +103,7 @@ export class FirstResults {
 
   #give(query: SharedQuery, frame: RowsFrame): void {
     this.#releasing = frame
-    query._take(frame)
+    query.onFrame(frame)
     this.#releasing = undefined
   }
 

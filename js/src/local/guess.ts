@@ -9,8 +9,8 @@ import {
   type Truth,
 } from '../match/index.js'
 import { instantOrder } from '../match/time.js'
-import { isTemporary } from '../write/temporary.js'
-import type { Columns } from '../write/tx.js'
+import { isTemporary } from '../mutation/temporary.js'
+import type { Columns } from '../definitions/tx.js'
 import { searchFor } from './words.js'
 
 /** Returns a text in lower case. SQLite and the C collation know only the case of ASCII letters. */

@@ -1,8 +1,8 @@
-import type { LinkedClient } from '../client.js'
-import { deviceStorage, tabStorage } from '../platform.js'
-import { checksum } from '../query/checksum.js'
-import type { Connection } from '../socket/connection.js'
-import { claimsOf, type Fingerprint, payloadOf } from '../socket/identity.js'
+import type { LinkedClient } from '../client/client.js'
+import { deviceStorage, tabStorage } from '../util/platform.js'
+import { checksum } from '../util/checksum.js'
+import type { Connection } from '../connection/connection.js'
+import { claimsOf, type Fingerprint, payloadOf } from '../protocol/identity.js'
 import { kept, recalled } from './disk.js'
 import { storageOf } from './storage.js'
 import type { LocalOptions } from './types.js'
@@ -65,8 +65,8 @@ export class Identity {
   #confirmedPerson: object | undefined
 
   /** `loaded` is called when the last author has been read from the application's own storage. */
-  constructor({ _link, _options: { url, token } }: LinkedClient, options: LocalOptions, loaded: () => void) {
-    this.#connection = _link._connection
+  constructor({ _context, _options: { url, token } }: LinkedClient, options: LocalOptions, loaded: () => void) {
+    this.#connection = _context.connection
     this.#options = options
     this.#anonymous = token === undefined
     this.#usesCookies = token === ''

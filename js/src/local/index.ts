@@ -19,21 +19,21 @@
  * It is sent when there is a connection, in the order of the user's actions, and done once. One
  * that is refused goes to the failed list, and does not hold up the next.
  */
-import { type Client, theClient } from '../client.js'
-import type { Observable } from '../held/observable.js'
-import type { LocalOption } from '../link.js'
-import { keyOf, newId, temporary } from '../write/keys.js'
+import { type Client, theClient } from '../client/client.js'
+import type { Observable } from '../util/observable.js'
+import type { LocalOption } from '../client/client.js'
+import { keyOf, newId, temporary } from '../mutation/keys.js'
 import { createLocal } from './local.js'
 import { createOutbox } from './outbox.js'
 import { isPending } from './pending-rows.js'
 import { preload } from './preload.js'
-import type { Columns, RecordRef } from '../write/tx.js'
+import type { Columns, RecordRef } from '../definitions/tx.js'
 import { checkStorage } from './storage.js'
 import type { Local, LocalOptions, OutboxView, RecordState } from './types.js'
 
-export type { DeclaredStep, DeclaredWrite } from '../write/declared.js'
+export type { DeclaredStep, DeclaredWrite } from '../mutation/declared.js'
 export type { FailedItem, InstantOptions, LocalOptions, OutboxView, PendingItem, RecordState } from './types.js'
-export type { Before, Columns, Conflict, RecordId, RecordRef, Tx } from '../write/tx.js'
+export type { Before, Columns, Conflict, RecordId, RecordRef, Tx } from '../definitions/tx.js'
 export type { FailedWrite, OutboxStorage, Write } from './write.js'
 
 function localOption(options: LocalOptions = {}): LocalOption {
@@ -75,7 +75,7 @@ export const local = /* @__PURE__ */ Object.assign(localOption, {
 })
 
 function localOf(client?: Client): Local {
-  const { _local } = theClient(client)._link
-  if (!_local) throw new Error('tidewire: the client was made without local')
-  return _local
+  const local = theClient(client)._context.plugin as Local | undefined
+  if (!local) throw new Error('tidewire: the client was made without local')
+  return local
 }

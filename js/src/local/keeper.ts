@@ -1,7 +1,7 @@
-import type { LinkedClient } from '../client.js'
+import type { LinkedClient } from '../client/client.js'
 import type { SharedQuery } from '../query/query.js'
-import type { ServerFrame } from '../socket/frames.js'
-import { createTimer } from '../socket/timer.js'
+import type { ServerFrame } from '../protocol/frames.js'
+import { createTimer } from '../util/timer.js'
 import type { Store } from './store.js'
 import type { InstantOptions } from './types.js'
 
@@ -55,7 +55,7 @@ export class Keeper {
   _close(query: SharedQuery): void {
     const openedAt = this.#openedAt.get(query) ?? 0
     this.#openedAt.set(query, openedAt)
-    const { _connected, _spare } = this.#client._link._connection
+    const { _connected, _spare } = this.#client._context.connection
     if (query._blocked || query._status === 'refused' || !(_connected ? _spare : query._list)) return
     const _isBrief = Date.now() - openedAt < BRIEF_MS || 'reverse' in Object(query._input)
     this.#kept.set(query, { _isBrief, _until: this.#clock() + this.#keepMs })
@@ -66,16 +66,16 @@ export class Keeper {
   /** There is a new connection, on which the queries are about to subscribe. */
   _connected(): void {
     if (this._phase !== 'disconnected') return
-    const { _hub: hub, _link: link } = this.#client
+    const { _hub: hub, _context: context } = this.#client
     this.#enter('resubscribing')
-    if (!link._connection._spare) this._clear()
+    if (!context.connection._spare) this._clear()
     this.#trim()
     // Queries subscribe in the order in which they came into use, and the open ones go first.
     for (const query of this.#kept.keys()) {
       hub._use(query, false)
       hub._use(query, true)
     }
-    queueMicrotask(() => link._connection._queue._control({ type: 'reach', id: REACH_ID }))
+    queueMicrotask(() => context.connection._queue._control({ type: 'reach', id: REACH_ID }))
   }
 
   _disconnected(): void {
@@ -89,7 +89,7 @@ export class Keeper {
 
   /** Drops the rows of subscriptions that have ended, and withholds those that are behind. */
   _sync(queries: readonly SharedQuery[]): void {
-    if (!this.#client._link._connection._connected) this._disconnected()
+    if (!this.#client._context.connection._connected) this._disconnected()
     for (const query of queries) {
       const { _waiting: waiting, _kept: kept, _listening: listening } = query
       if (!kept) this.#kept.delete(query)

@@ -1,4 +1,4 @@
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 import { type DiskOptions, kept, leftFor, nameOf, openDisk, recalled } from './disk.js'
 import { added, answered, isRow, parsed, type Result, type Row, type Rows, textOf, waits } from './outbox-rows.js'
 

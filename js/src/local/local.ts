@@ -1,21 +1,21 @@
-import type { LinkedClient } from '../client.js'
-import type { Observable } from '../held/observable.js'
-import { orm } from '../held/orm.js'
-import type { MutationRef } from '../mutation.js'
-import { IS_NATIVE, isHidden, onLeave } from '../platform.js'
+import type { LinkedClient } from '../client/client.js'
+import type { Observable } from '../util/observable.js'
+import { orm } from '../mutation/orm-hooks.js'
+import type { MutationRef } from '../mutation/types.js'
+import { IS_NATIVE, isHidden, onLeave } from '../util/platform.js'
 import { WITHDRAWN } from '../query/list.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
 import type { QueryState } from '../query/state.js'
-import type { RowsFrame, ServerFrame } from '../socket/frames.js'
-import { sameIdentity } from '../socket/identity.js'
-import { withConflicts } from '../write/conflict.js'
-import { keyed } from '../write/declared.js'
-import { requireValid } from '../write/input.js'
-import { renamed } from '../write/keys.js'
-import { isOnce } from '../write/send.js'
-import type { Columns, RecordRef } from '../write/tx.js'
-import type { AnyOptions, Writing } from '../write/types.js'
-import { copyInput, resultOf, underway } from '../write/writing.js'
+import type { RowsFrame, ServerFrame } from '../protocol/frames.js'
+import { sameIdentity } from '../protocol/identity.js'
+import { withConflicts } from '../mutation/conflict.js'
+import { keyed } from '../mutation/declared.js'
+import { requireValid } from '../mutation/input.js'
+import { renamed } from '../mutation/keys.js'
+import { isOnce } from '../mutation/send.js'
+import type { Columns, RecordRef } from '../definitions/tx.js'
+import type { AnyOptions, Writing } from '../mutation/types.js'
+import { copyInput, resultOf, underway } from '../mutation/writing.js'
 import { REWRITTEN_MS } from './arrivals.js'
 import { checked } from './check.js'
 import { Conflicts } from './conflicts.js'
@@ -49,7 +49,7 @@ type CreateOutbox = (options: OutboxOptions) => Outbox
 
 /** Connects the parts of `tidewire/local` to each other and to a client. None imports this file. */
 class LocalClient implements Local {
-  readonly _instant: boolean
+  readonly instant: boolean
   readonly _outbox: Local['_outbox']
   readonly _shown: Local['_shown']
   readonly _store: Local['_store']
@@ -102,13 +102,13 @@ class LocalClient implements Local {
     this._shown = this.#overlay._updates
     this.#firstResults = new FirstResults(this.#overlay._lookups, this._store._arrivals)
     const { instant } = options
-    this._instant = !!instant
+    this.instant = !!instant
     if (instant) {
       this._store._counts = new Counts(this._store)
       this._store._arrivals._patienceMs = REWRITTEN_MS
     }
     this.#keeper = instant ? new Keeper(client, this._store, instant === true ? {} : instant) : undefined
-    this.#answers = new ProvisionalAnswers(this._store, this._instant, () => this.#overlay._refresh())
+    this.#answers = new ProvisionalAnswers(this._store, this.instant, () => this.#overlay._refresh())
     this.#persistence = new Persistence(
       client,
       options,
@@ -127,7 +127,7 @@ class LocalClient implements Local {
     this._outbox = {
       subscribe: this.#queue._view.subscribe,
       getSnapshot: () => {
-        this._flush()
+        this.beforeRead()
         return this.#queue._view.getSnapshot()
       },
     }
@@ -135,7 +135,7 @@ class LocalClient implements Local {
     this.#watchConnectivity()
   }
 
-  _mutate(write: MutationRef): Writing {
+  mutate(write: MutationRef): Writing {
     this.#definitions._learn(write)
     const { mutation, input, _options, _basis } = write
     return this.#write(mutation, input, _basis ? { ..._options, _basis } : _options)
@@ -148,19 +148,19 @@ class LocalClient implements Local {
     })
   }
 
-  _flush(): void {
+  beforeRead(): void {
     if (!this.#dirty) return
     this.#dirty = false
     this.#overlay._refresh(() => this.#queue._sync())
   }
 
-  _replay(): void {
-    this._flush()
+  beforeNotify(): void {
+    this.beforeRead()
     // A result that becomes live must have its rows at once, so this ends the throttling.
     this.#firstResults._release(() => this.#overlay._refresh())
     const queries = queriesOf(this.#client)
     this.#keeper?._sync(queries)
-    const correct = () => this.#corrections._sync(queries, this.#client._link._connection._connected)
+    const correct = () => this.#corrections._sync(queries, this.#client._context.connection._connected)
     this.#persistence._sync(correct)
     this.#overlay._replay((key, update) => {
       this.#corrections._settled(update)
@@ -174,7 +174,7 @@ class LocalClient implements Local {
     for (const check of this.#reads) this.#client._hub._tell(check)
   }
 
-  _whenWhole(query: SharedQuery, done: () => void): void {
+  whenComplete(query: SharedQuery, done: () => void): void {
     const { _awaited: awaited } = this._store._arrivals
     // Later rows do not count, because in a busy table some always wait.
     const names = this._store._results._within(query, [...awaited])
@@ -187,8 +187,8 @@ class LocalClient implements Local {
     check()
   }
 
-  _opening(query: SharedQuery): void {
-    if (!this._instant || query._listening) return
+  onQueryRequested(query: SharedQuery): void {
+    if (!this.instant || query._listening) return
     this.#persistence._check(query)
     if (!query._lacksRows || query._provisional) return
     this.#opening = query
@@ -196,20 +196,20 @@ class LocalClient implements Local {
     this.#opening = undefined
   }
 
-  _listened(query: SharedQuery): void {
+  onListenersChanged(query: SharedQuery): void {
     const keeper = this.#keeper
     if (!keeper) return
     if (query._listening) this.#client._hub._together(() => keeper._open(query))
     else keeper._close(query)
   }
 
-  _readsOffline({ _list: list, _lacksRows: lacksRows }: SharedQuery, { status }: QueryState<unknown>): boolean {
-    const isOffline = globalThis.navigator?.onLine === false && !this.#client._link._connection._connected
+  canReadOffline({ _list: list, _lacksRows: lacksRows }: SharedQuery, { status }: QueryState<unknown>): boolean {
+    const isOffline = globalThis.navigator?.onLine === false && !this.#client._context.connection._connected
     const isHeld = (status === 'stale' || status === 'loading') && !lacksRows && list?._epoch !== WITHDRAWN
     return isHeld && (isOffline || this.#network === 'down')
   }
 
-  _resolve(input: unknown): unknown {
+  resolveInput(input: unknown): unknown {
     return this.#dependencies._resolve(input)
   }
 
@@ -222,7 +222,7 @@ class LocalClient implements Local {
     return orm._outbox?.(this._outbox) ?? this._outbox
   }
 
-  _heard(frame: ServerFrame): void {
+  onFrame(frame: ServerFrame): void {
     if (frame.type === 'message') this.#records._receive(frame)
     this.#keeper?._heard(frame)
     this.#overlay._lookups._heard(frame)
@@ -231,24 +231,24 @@ class LocalClient implements Local {
     if (query) this.#firstResults._shaping(query, frame.shape)
   }
 
-  _defers(query: SharedQuery, frame: RowsFrame): boolean {
+  deferFrame(query: SharedQuery, frame: RowsFrame): boolean {
     return this.#firstResults._defers(query, frame)
   }
 
-  _ready(): void {
+  onAuthenticated(): void {
     this.#network = 'up'
     this.#assign(this.#identity._confirm())
     this.#keeper?._connected()
     this.#queue._outbox?.wake()
   }
 
-  _forget(): void {
+  onUserChanged(): void {
     this.#firstResults._discard()
     this.#identity._forget()
     this.#overlay._refresh(() => this.#close())
   }
 
-  _leave(discard: boolean): number {
+  signOut(discard: boolean): number {
     this.#firstResults._discard()
     const { pending } = this._outbox.getSnapshot()
     if (discard) this.#assume(true)
@@ -258,7 +258,7 @@ class LocalClient implements Local {
 
   #write(name: string, input: unknown, options: AnyOptions): Writing {
     if (isOnce(options)) return this.#once._write(name, input, options)
-    const { _person, _stopped } = this.#client._link._connection
+    const { _person, _stopped } = this.#client._context.connection
     const ticket = new Ticket(_person)
     try {
       if (_stopped) throw _stopped
@@ -317,10 +317,10 @@ class LocalClient implements Local {
     if (!this.#burst++) {
       queueMicrotask(() => {
         this.#burst = 0
-        this._flush()
+        this.beforeRead()
       })
     }
-    if (this.#burst <= BURST) this._flush()
+    if (this.#burst <= BURST) this.beforeRead()
   }
 
   get #offline(): boolean {

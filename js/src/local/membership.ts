@@ -7,8 +7,8 @@
  * write has changed what kept it out.
  */
 import { match, type Predicate, type PredicateNode } from '../match/index.js'
-import type { RelatedShape, Shape } from '../socket/frames.js'
-import type { Columns } from '../write/tx.js'
+import type { RelatedShape, Shape } from '../protocol/frames.js'
+import type { Columns } from '../definitions/tx.js'
 import { leavesOf, mapLeaves, readsOf } from './conditions.js'
 import type { Context } from './context.js'
 import { guessMatch, guessOrder } from './guess.js'

@@ -1,5 +1,5 @@
-import { parseName } from '../write/keys.js'
-import type { Columns } from '../write/tx.js'
+import { parseName } from '../mutation/keys.js'
+import type { Columns } from '../definitions/tx.js'
 import type { Prediction, Store } from './store.js'
 import type { Update } from './types.js'
 

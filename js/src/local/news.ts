@@ -3,10 +3,10 @@
  * server. The same functions correct results in memory and on the device.
  */
 import { match } from '../match/index.js'
-import { canonical } from '../query/checksum.js'
+import { canonical } from '../util/checksum.js'
 import { rowsIn } from '../query/included.js'
-import type { RelatedShape, Shape, WireRow } from '../socket/frames.js'
-import type { Columns } from '../write/tx.js'
+import type { RelatedShape, Shape, WireRow } from '../protocol/frames.js'
+import type { Columns } from '../definitions/tx.js'
 import { guessOrder } from './guess.js'
 import { differenceOf, type Level, nameIn } from './level-index.js'
 import { same, sameRows } from './record-set.js'

@@ -8,17 +8,17 @@
  * One kind of write has to wait. If its input has the temporary key of a row that another write is
  * still creating, the endpoint could not find that row, so `send` is called with the real key.
  */
-import type { LinkedClient } from '../client.js'
-import { TidewireError } from '../error.js'
-import { attempt } from '../held/observable.js'
-import { bigintAsText, encodeJSON } from '../socket/json.js'
-import { keyed } from '../write/declared.js'
-import { parseName, renamed, temporaries, withoutKeys } from '../write/keys.js'
-import { callOnce } from '../write/once.js'
-import type { Answer } from '../write/request.js'
-import type { Columns } from '../write/tx.js'
-import type { AnyOptions, Writing } from '../write/types.js'
-import { Deferred, underway } from '../write/writing.js'
+import type { LinkedClient } from '../client/client.js'
+import { TidewireError } from '../util/error.js'
+import { attempt } from '../util/observable.js'
+import { bigintAsText, encodeJSON } from '../util/json.js'
+import { keyed } from '../mutation/declared.js'
+import { parseName, renamed, temporaries, withoutKeys } from '../mutation/keys.js'
+import { callOnce } from '../mutation/once.js'
+import type { Answer } from '../mutation/request.js'
+import type { Columns } from '../definitions/tx.js'
+import type { AnyOptions, Writing } from '../mutation/types.js'
+import { Deferred, underway } from '../mutation/writing.js'
 import type { Dependencies } from './dependencies.js'
 import type { Overlay } from './overlay.js'
 import type { Queue } from './queue.js'
@@ -59,7 +59,7 @@ export class OnceWrites {
   }
 
   _write(name: string, input: unknown, options: AnyOptions): Writing {
-    const ticket = new Ticket(this.#client._link._connection._person)
+    const ticket = new Ticket(this.#client._context.connection._person)
     // The ticket follows the update, which ends early if another user signs in.
     ticket._accepted._promise.catch(ignore)
     const settled = ticket._settled._promise.catch(ignore)

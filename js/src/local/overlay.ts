@@ -1,17 +1,17 @@
-import type { LinkedClient } from '../client.js'
-import { orm } from '../held/orm.js'
+import type { LinkedClient } from '../client/client.js'
+import { orm } from '../mutation/orm-hooks.js'
 import { queriesOf } from '../query/query.js'
-import { createTimer } from '../socket/timer.js'
-import { withBigints } from '../write/bigints.js'
-import { pick, withConflicts } from '../write/conflict.js'
-import { predict } from '../write/declared.js'
-import { normalize } from '../write/input.js'
-import { nameOf, renamed } from '../write/keys.js'
-import { createReach, type Reach } from '../write/reach.js'
-import type { Answer, AnsweredRecord } from '../write/request.js'
-import { TEMPORARY } from '../write/temporary.js'
-import type { Columns, RecordRef, Tx } from '../write/tx.js'
-import type { AnyOptions } from '../write/types.js'
+import { createTimer } from '../util/timer.js'
+import { withBigints } from '../mutation/bigints.js'
+import { pick, withConflicts } from '../mutation/conflict.js'
+import { predict } from '../mutation/declared.js'
+import { normalize } from '../mutation/input.js'
+import { nameOf, renamed } from '../mutation/keys.js'
+import { createReach, type Reach } from '../mutation/reach.js'
+import type { Answer, AnsweredRecord } from '../mutation/request.js'
+import { TEMPORARY } from '../mutation/temporary.js'
+import type { Columns, RecordRef, Tx } from '../definitions/tx.js'
+import type { AnyOptions } from '../mutation/types.js'
 import type { Unnamed } from './arrivals.js'
 import type { Definitions } from './definitions.js'
 import { lookalikesOf, unnamedRecords } from './lookalikes.js'
@@ -62,7 +62,7 @@ export class Overlay {
     // In a busy table, waits end all the time. Their replays are throttled like those of patches.
     const replay = () => client._hub._together(() => {})
     this._store = new Store((call) => client._each((one) => call(one as Listed)), replay)
-    this._lookups = new Lookups(client._link._connection, this._updates, replay)
+    this._lookups = new Lookups(client._context.connection, this._updates, replay)
     this._store._arrivals._lookups = this._lookups
     this.#marksPending = marksPending
     this.#newRows = new NewRows(this._store)
@@ -115,7 +115,7 @@ export class Overlay {
   _beforeSending(write: Write): Write {
     const update = this._updates.get(write.key)
     const sums = update?._steps?._sums
-    const isFindable = this.#client._link._connection._lookup && write.creates?.some((name) => name.includes(TEMPORARY))
+    const isFindable = this.#client._context.connection._lookup && write.creates?.some((name) => name.includes(TEMPORARY))
     return {
       ...write,
       ...(isFindable && { findable: true }),
@@ -246,7 +246,7 @@ export class Overlay {
    */
   _twins(): string[] {
     const isFindable = [...this._updates.values()].some(({ _write }) => _write.findable)
-    if (!isFindable && !this.#client._link._connection._lookup) return []
+    if (!isFindable && !this.#client._context.connection._lookup) return []
     const names = this._store._arrivals._candidates()
     for (const { _write, _found, _question, _touched } of this._updates.values()) {
       if (!_found || _question !== undefined) continue
@@ -308,7 +308,7 @@ export class Overlay {
     const lookups = this._lookups
     const { sentAt = Infinity } = update._write
     if (update._found && !update._named) return []
-    if (!this.#client._link._connection._connected) update._shownAfter = 0
+    if (!this.#client._context.connection._connected) update._shownAfter = 0
     const _isExact = lookups._covers(update)
     // A result that was stored after the write was sent may have its row. The first lookup tells,
     // and until then values do, unless the tab that stored it has left equal rows out.

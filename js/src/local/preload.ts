@@ -5,12 +5,12 @@
  * window only once. A preloaded query therefore stands for all spellings of its window. With pages
  * of 40, `{ limit: 70 }` is also the `{ limit: 80, reverse: false }` that `loadMore` asks for.
  */
-import { type Client, type LinkedClient, theClient } from '../client.js'
-import type { QueryRef } from '../held/definitions.js'
-import type { Unsubscribe } from '../held/dispose.js'
-import { canonical } from '../query/checksum.js'
+import { type Client, type LinkedClient, theClient } from '../client/client.js'
+import type { QueryRef } from '../definitions/definitions.js'
+import type { Unsubscribe } from '../util/dispose.js'
+import { canonical } from '../util/checksum.js'
 import { queriesOf, type SharedQuery } from '../query/query.js'
-import type { Columns } from '../write/tx.js'
+import type { Columns } from '../definitions/tx.js'
 import { limitOf } from './template.js'
 
 /** A query stays here after its preload has stopped, because views may still share it. */
@@ -18,7 +18,7 @@ const preloaded = /* @__PURE__ */ new WeakSet<SharedQuery>()
 
 export function preload(ref: QueryRef<unknown>, given?: Client): Unsubscribe {
   const client = theClient(given)
-  client._link._preloaded ??= (name, input) =>
+  client._context.findPreloaded ??= (name, input) =>
     queriesOf(client).find((query) => preloaded.has(query) && isWindow(query, name, input))
   const query = sharedWindow(client, client.query({ ...ref, _names: undefined }) as unknown as SharedQuery)
   preloaded.add(query)

@@ -1,12 +1,12 @@
-import type { LinkedClient } from '../client.js'
-import { TidewireError } from '../error.js'
-import { createStore, type Store } from '../held/observable.js'
-import type { Connection } from '../socket/connection.js'
-import { sameIdentity } from '../socket/identity.js'
-import type { Answer } from '../write/request.js'
-import { TEMPORARY } from '../write/temporary.js'
-import type { Columns } from '../write/tx.js'
-import { copyInput } from '../write/writing.js'
+import type { LinkedClient } from '../client/client.js'
+import { TidewireError } from '../util/error.js'
+import { createStore, type Store } from '../util/observable.js'
+import type { Connection } from '../connection/connection.js'
+import { sameIdentity } from '../protocol/identity.js'
+import type { Answer } from '../mutation/request.js'
+import { TEMPORARY } from '../mutation/temporary.js'
+import type { Columns } from '../definitions/tx.js'
+import { copyInput } from '../mutation/writing.js'
 import type { Conflicts } from './conflicts.js'
 import type { Author } from './identity.js'
 import { MAX_WRITES, withdrawn } from './outbox-rows.js'
@@ -51,7 +51,7 @@ export class Queue {
 
   constructor(client: LinkedClient, overlay: Overlay, conflicts: Conflicts) {
     this._view = createStore(EMPTY, client._hub._tell)
-    this.#connection = client._link._connection
+    this.#connection = client._context.connection
     this.#overlay = overlay
     this.#conflicts = conflicts
   }

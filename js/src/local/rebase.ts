@@ -1,5 +1,5 @@
-import { parseName } from '../write/keys.js'
-import { TEMPORARY } from '../write/temporary.js'
+import { parseName } from '../mutation/keys.js'
+import { TEMPORARY } from '../mutation/temporary.js'
 import type { Write } from './write.js'
 
 /**

@@ -5,11 +5,11 @@
  * that row's `id`, a later write to the new row would change a stranger. So an `id` counts only if
  * no row had it before the write was sent, and the rest of the response describes the new row.
  */
-import type { LinkedClient } from '../client.js'
-import { orm } from '../held/orm.js'
+import type { LinkedClient } from '../client/client.js'
+import { orm } from '../mutation/orm-hooks.js'
 import { queriesOf } from '../query/query.js'
-import { isTemporary } from '../write/temporary.js'
-import type { Columns } from '../write/tx.js'
+import { isTemporary } from '../mutation/temporary.js'
+import type { Columns } from '../definitions/tx.js'
 import { levelsOf } from './conditions.js'
 import type { Store } from './store.js'
 import type { Update } from './types.js'

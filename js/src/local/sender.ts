@@ -1,10 +1,10 @@
-import type { LinkedClient } from '../client.js'
-import { TidewireError } from '../error.js'
-import type { Connection } from '../socket/connection.js'
-import { mergeConflict } from '../write/conflict.js'
-import { parseName, temporaries, withoutKeys } from '../write/keys.js'
-import { classify, type Problem, post } from '../write/request.js'
-import { callSend } from '../write/send.js'
+import type { LinkedClient } from '../client/client.js'
+import { TidewireError } from '../util/error.js'
+import type { Connection } from '../connection/connection.js'
+import { mergeConflict } from '../mutation/conflict.js'
+import { parseName, temporaries, withoutKeys } from '../mutation/keys.js'
+import { classify, type Problem, post } from '../mutation/request.js'
+import { callSend } from '../mutation/send.js'
 import type { Definitions } from './definitions.js'
 import type { Identity } from './identity.js'
 import { rebaseSources } from './rebase.js'
@@ -31,7 +31,7 @@ export class Sender {
   #reachable = false
 
   constructor(client: LinkedClient, definitions: Definitions, identity: Identity) {
-    this.#connection = client._link._connection
+    this.#connection = client._context.connection
     this.#url = client._options.url
     this.#definitions = definitions
     this.#identity = identity

@@ -1,6 +1,6 @@
 /** A declared write names one entity, but changes the same row in all entities of its table. */
-import type { DeclaredWrite } from '../write/declared.js'
-import type { AnyOptions } from '../write/types.js'
+import type { DeclaredWrite } from '../mutation/declared.js'
+import type { AnyOptions } from '../mutation/types.js'
 import type { Touch } from './store.js'
 
 const writesOf = ({ steps, write }: AnyOptions): readonly DeclaredWrite[] => steps ?? (write ? [write] : [])

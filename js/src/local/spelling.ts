@@ -1,6 +1,6 @@
 /** Compares values that the database may spell in another way than the page. */
 import { timeOf } from '../match/time.js'
-import type { Columns } from '../write/tx.js'
+import type { Columns } from '../definitions/tx.js'
 
 /** A text that is equal for equal values, however a time with a zone is spelled. */
 export function comparable(value: unknown): string {

@@ -1,4 +1,4 @@
-import { IS_NATIVE } from '../platform.js'
+import { IS_NATIVE } from '../util/platform.js'
 import type { LocalOptions } from './types.js'
 import type { OutboxStorage } from './write.js'
 

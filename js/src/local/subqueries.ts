@@ -1,7 +1,7 @@
 /** Predicts `IN (SELECT …)` and `EXISTS` from the writes that the page has made. */
 import { type InnerRows, match, type PredicateNode } from '../match/index.js'
-import { isTemporary } from '../write/temporary.js'
-import type { Columns } from '../write/tx.js'
+import { isTemporary } from '../mutation/temporary.js'
+import type { Columns } from '../definitions/tx.js'
 import { leavesOf } from './conditions.js'
 import type { Context } from './context.js'
 import type { Level } from './level-index.js'

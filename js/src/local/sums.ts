@@ -9,7 +9,7 @@
  * For example, a vote on 5 shows 6. A patch to 6 may be this vote or another user's, and 6 stays.
  * A patch to 9 shows 9. The response then says 10, which replaces the sum.
  */
-import type { Columns } from '../write/tx.js'
+import type { Columns } from '../definitions/tx.js'
 
 /** One amount for one column. */
 export interface Increment {

@@ -1,8 +1,8 @@
 /** Works out the shape of a query that the server has not answered. */
 import type { Predicate } from '../match/index.js'
 import type { SharedQuery } from '../query/query.js'
-import type { Shape } from '../socket/frames.js'
-import type { Columns } from '../write/tx.js'
+import type { Shape } from '../protocol/frames.js'
+import type { Columns } from '../definitions/tx.js'
 import { choicesOf, FILTER_PARAM, filtered, sorted } from './choices.js'
 import { leavesOf, mapLeaves, readsOf } from './conditions.js'
 import { same } from './record-set.js'

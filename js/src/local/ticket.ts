@@ -1,4 +1,4 @@
-import { Deferred } from '../write/writing.js'
+import { Deferred } from '../mutation/writing.js'
 
 let count = 0
 

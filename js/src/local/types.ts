@@ -1,12 +1,11 @@
-import type { QueryRef } from '../held/definitions.js'
-import type { Observable } from '../held/observable.js'
-import type { MutationDefinition, MutationRef, Writing } from '../mutation.js'
-import type { SharedQuery } from '../query/query.js'
-import type { QueryState } from '../query/state.js'
-import type { RowsFrame, ServerFrame } from '../socket/frames.js'
-import type { Answer } from '../write/request.js'
-import type { Columns, RecordRef } from '../write/tx.js'
-import type { AnyOptions } from '../write/types.js'
+import type { ClientPlugin } from '../client/plugin.js'
+import type { QueryRef } from '../definitions/definitions.js'
+import type { Observable } from '../util/observable.js'
+import type { MutationDefinition } from '../mutation/define.js'
+import type { MutationRef } from '../mutation/types.js'
+import type { Answer } from '../mutation/request.js'
+import type { Columns, RecordRef } from '../definitions/tx.js'
+import type { AnyOptions } from '../mutation/types.js'
 import type { Steps } from './steps.js'
 import type { Prediction, Store } from './store.js'
 import type { FailedWrite, ItemStorage, OutboxState, OutboxStorage, Write } from './write.js'
@@ -90,35 +89,9 @@ export interface OutboxView extends Omit<OutboxState, 'failed'> {
 }
 
 /** What `tidewire/local` does for a client. */
-export interface Local {
-  readonly _instant: boolean
-  /** The application has asked for a query, perhaps in a render before it subscribes. */
-  _opening(query: SharedQuery): void
-  /** A query has got its first listener, or lost its last. */
-  _listened(query: SharedQuery): void
-  _mutate(write: MutationRef): Writing
+export interface Local extends ClientPlugin {
   /** Takes back the user's last write that can be. */
   _undo(): Promise<boolean>
-  /** Shows the predictions over what the server has sent. */
-  _replay(): void
-  /** Brings snapshots up to date during a burst of writes. */
-  _flush(): void
-  /** Whether `client.read` returns a held result, because the server cannot be reached. */
-  _readsOffline(query: SharedQuery, state: QueryState<unknown>): boolean
-  /** Calls `done` once the rows of a query that may now be those of inserts are decided. */
-  _whenWhole(query: SharedQuery, done: () => void): void
-  /** A query's input with real keys, or undefined while it still has a temporary one. */
-  _resolve(input: unknown): unknown
-  /** A frame has come. If it is a message there may be records in it. */
-  _heard(frame: ServerFrame): void
-  /** Whether a query must not take a frame now. It then gets the frame again. */
-  _defers(query: SharedQuery, frame: RowsFrame): boolean
-  /** The server has said who the user is. */
-  _ready(): void
-  /** Another user has come. */
-  _forget(): void
-  /** How many writes wait. They are kept for the user, or forgotten. */
-  _leave(discard: boolean): number
   readonly _outbox: Observable<OutboxView>
   /** The same with the page's names. */
   _shownOutbox(): Observable<OutboxView>

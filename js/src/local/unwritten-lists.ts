@@ -1,5 +1,5 @@
-import { storedKeys } from '../document-copies.js'
-import { deviceStorage } from '../platform.js'
+import { storedKeys } from '../client/document-copies.js'
+import { deviceStorage } from '../util/platform.js'
 import { type DiskOptions, kept, recalled, stringify } from './disk.js'
 import type { CachedList } from './stored-list.js'
 

@@ -1,6 +1,6 @@
 /** Guesses a text search. The database may split, fold and stem words differently. */
 import type { PredicateNode, Truth } from '../match/index.js'
-import type { Columns } from '../write/tx.js'
+import type { Columns } from '../definitions/tx.js'
 
 export const wordsOf = (text: unknown): string[] => String(text ?? '').match(/[\p{L}\p{N}]+/gu) ?? []
 

@@ -1,6 +1,6 @@
-import type { TidewireError } from '../error.js'
-import type { FieldError } from '../error.js'
-import type { Observable } from '../held/observable.js'
+import type { TidewireError } from '../util/error.js'
+import type { FieldError } from '../util/error.js'
+import type { Observable } from '../util/observable.js'
 
 /** A write that a page wants done: plain JSON, on disk and between tabs. */
 export interface Write {

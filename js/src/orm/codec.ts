@@ -1,5 +1,5 @@
 /** Translates one kind of row or input between the server's spelling and the page's. */
-import { pageWide } from '../held/page.js'
+import { pageWide } from '../util/page.js'
 import { isObject } from '../query/spelling.js'
 import { toDate, toText } from './dates.js'
 

@@ -1,5 +1,5 @@
 /** Converts between instants and the server's texts for them. */
-import { pageWide } from '../held/page.js'
+import { pageWide } from '../util/page.js'
 
 /** The greatest time of a `Date`, which stands for PostgreSQL's `infinity`. */
 export const END_OF_TIME = 8.64e15

@@ -1,5 +1,5 @@
 /** The tables of the page's entities and queries, for whatever names them by a string. */
-import { pageWide } from '../held/page.js'
+import { pageWide } from '../util/page.js'
 import { Codec } from './codec.js'
 
 export const entities = /* @__PURE__ */ pageWide('ormEntities', () => new Map<string, Codec>())

@@ -9,11 +9,11 @@ import {
   defineQuery as defineServerQuery,
   type QueryDefinition,
   type QueryInput,
-} from '../held/definitions.js'
-import { orm } from '../held/orm.js'
-import { defineMutation as defineServerMutation, type MutationOptions, type ValidatingMutation } from '../mutation.js'
-import type { AnyEntities } from '../write/entity-tx.js'
-import type { AnyOptions } from '../write/types.js'
+} from '../definitions/definitions.js'
+import { orm } from '../mutation/orm-hooks.js'
+import { defineMutation as defineServerMutation, type MutationOptions, type ValidatingMutation } from '../mutation/define.js'
+import type { AnyEntities } from '../mutation/entity-tx.js'
+import type { AnyOptions } from '../mutation/types.js'
 import { Codec, type Names } from './codec.js'
 import { entities, queryRows } from './entities.js'
 import { type MutationNames, MutationTranslator } from './mutation.js'

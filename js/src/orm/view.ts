@@ -1,4 +1,4 @@
-import type { Observable } from '../held/observable.js'
+import type { Observable } from '../util/observable.js'
 import { cached } from './codec.js'
 
 /** Returns an observable whose states are translated. It inherits everything else. */

@@ -1,5 +1,5 @@
-import type { WireChange, WireItem } from '../socket/frames.js'
-import { canonical } from './checksum.js'
+import type { WireChange, WireItem } from '../protocol/frames.js'
+import { canonical } from '../util/checksum.js'
 
 type Members = Readonly<Record<string, unknown>>
 

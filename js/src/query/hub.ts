@@ -1,12 +1,12 @@
-import type { ItemsFrame, PatchFrame, ServerFrame, SnapshotFrame } from '../socket/frames.js'
-import type { Active, Link } from '../link.js'
+import type { Context, Subscriber } from '../subscription/context.js'
+import type { ItemsFrame, PatchFrame, ServerFrame, SnapshotFrame } from '../protocol/frames.js'
 import type { List } from './list.js'
 import { HOLD_MS, RESUMPTION_ID, Resumption } from './resumption.js'
 
 const MAX_HELD = 256
 
 /** A live query as the hub sees it. */
-export interface HubQuery extends Active {
+export interface HubQuery extends Subscriber {
   /** Its name in the frames of this connection, while it is subscribed. */
   _qid: string | undefined
   readonly _sid?: string
@@ -28,13 +28,13 @@ type Held = (SnapshotFrame | ItemsFrame | PatchFrame) & { _done?: boolean }
  * query wait behind its earlier ones. A frame that is held has not come yet, as far as its query
  * knows: with the connection it is given up, and asked for on the next.
  */
-export function createHub(link: Link) {
+export function createHub(context: HubContext) {
   const inUse = new Set<HubQuery>()
   let held: Held[] = []
   let resumption: Resumption | undefined
   let connections = 0
   let later: Set<() => void> | undefined // what is to be called when all queries have changed
-  const give = (frame: ServerFrame) => self._together(() => [...inUse].forEach((query) => query._take(frame)))
+  const give = (frame: ServerFrame) => self._together(() => [...inUse].forEach((query) => query.onFrame(frame)))
 
   /**
    * Shows what is held of commits up to one, whole or not, and what waits for nothing any more.
@@ -50,22 +50,22 @@ export function createHub(link: Link) {
 
   const self = {
     /** A connection is there, and the queries have subscribed. */
-    _ready(): void {
+    onConnect(): void {
       connections++
       const asked = [...inUse].filter((query) => query._kept || query._expectsAnswer?.())
       const shown = asked.filter(({ _list, _kept }) => _list && !_kept)
-      if (connections < 2 || shown.length < 2 || !link._connection._spare) return
-      link._connection._queue._control({ type: 'reach', id: RESUMPTION_ID })
+      if (connections < 2 || shown.length < 2 || !context.connection._spare) return
+      context.connection._queue._control({ type: 'reach', id: RESUMPTION_ID })
       const listOf = (sid: string) => [...inUse].find(({ _sid }) => _sid === sid)?._list
       resumption = new Resumption(asked.length, listOf, (frames) => {
         resumption = undefined
-        self._together(() => frames.forEach(self._take))
+        self._together(() => frames.forEach(self.onFrame))
       })
     },
 
-    _take(frame: ServerFrame): void {
+    onFrame(frame: ServerFrame): void {
       if (resumption) return resumption._take(frame)
-      link._local?._heard(frame)
+      context.plugin?.onFrame(frame)
       if (frame.type === 'settled') {
         for (const other of held) if (other.commit === frame.commit) other._done = true
         release()
@@ -84,7 +84,7 @@ export function createHub(link: Link) {
     _isReceiving: (): boolean => [...inUse].some(({ _qid, _waiting }) => _qid && _waiting),
 
     /** The connection is gone. */
-    _lost(): void {
+    onDisconnect(): void {
       held = []
       resumption?._abandon()
       resumption = undefined
@@ -99,7 +99,7 @@ export function createHub(link: Link) {
       const calls = (later = new Set())
       try {
         change()
-        link._local?._replay()
+        context.plugin?.beforeNotify()
       } finally {
         later = undefined
         for (const call of calls) call()
@@ -112,10 +112,21 @@ export function createHub(link: Link) {
     _use(query: HubQuery, used: boolean): void {
       if (used) inUse.add(query)
       else inUse.delete(query)
-      link._use(query, query, used)
+      ;(used ? context.attach : context.detach)(query, query)
     },
   }
-  return (link._hub = self)
+  return self
 }
 
 export type Hub = ReturnType<typeof createHub>
+
+/** How a plugin takes part in the routing of frames. */
+export interface HubPlugin {
+  onFrame(frame: ServerFrame): void
+  /** All queries have their changes, and no listener has been called yet. */
+  beforeNotify(): void
+}
+
+interface HubContext extends Context {
+  readonly plugin?: HubPlugin | undefined
+}

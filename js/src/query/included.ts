@@ -1,5 +1,5 @@
-import type { Shape, WireRow } from '../socket/frames.js'
-import { canonical } from './checksum.js'
+import type { Shape, WireRow } from '../protocol/frames.js'
+import { canonical } from '../util/checksum.js'
 import type { List } from './list.js'
 
 /** A record that is nested in the rows of a result. */

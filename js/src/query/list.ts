@@ -1,6 +1,6 @@
-import { freeze } from '../held/freeze.js'
-import type { ItemsFrame, PatchFrame, SnapshotFrame, WireRow } from '../socket/frames.js'
-import { canonical, checksum } from './checksum.js'
+import { freeze } from '../util/freeze.js'
+import type { ItemsFrame, PatchFrame, SnapshotFrame, WireRow } from '../protocol/frames.js'
+import { canonical, checksum } from '../util/checksum.js'
 import { edited, expand, reuse } from './edit.js'
 
 interface Entry {

@@ -1,25 +1,19 @@
-import { TidewireError } from '../error.js'
-import type { AnyRow, QueryRef } from '../held/definitions.js'
-import { createHold, type Standing } from '../held/hold.js'
-import { createStore, disposer } from '../held/observable.js'
-import { createRepair } from '../held/repair.js'
-import type { Link } from '../link.js'
-import { decode, type Origin, type PartFrame, type RowsFrame, type ServerFrame, type Shape, type SnapshotFrame } from '../socket/frames.js'
-import { withPart } from '../socket/parts.js'
-import type { Entry } from '../socket/queue.js'
-import { createTimer } from '../socket/timer.js'
-import { canonical } from './checksum.js'
+import type { Context, Host } from '../subscription/context.js'
+import type { HubPlugin } from './hub.js'
+import type { InitialRows } from '../definitions/definitions.js'
+import { TidewireError } from '../util/error.js'
+import type { AnyRow, QueryRef } from '../definitions/definitions.js'
+import { createHold, type Standing } from '../subscription/lifecycle.js'
+import { createStore, disposer } from '../util/observable.js'
+import { createRepair } from '../subscription/repair.js'
+import { decode, type Origin, type PartFrame, type RowsFrame, type ServerFrame, type Shape } from '../protocol/frames.js'
+import { withPart } from '../protocol/parts.js'
+import type { Entry } from '../connection/queue.js'
+import { createTimer } from '../util/timer.js'
+import { canonical } from '../util/checksum.js'
 import type { Hub } from './hub.js'
 import { CORRECTED, digest, fromItems, fromSnapshot, type List, patched, shortSums, WITHDRAWN } from './list.js'
 import type { QueryState } from './state.js'
-
-/** The rows of a live query as a server read them. Plain data. */
-export type InitialRows<Row = AnyRow> = Omit<SnapshotFrame, 'type' | 'qid' | 'rows'> & {
-  // Unlike an interface, the mapped type can be assigned to the rows of any query.
-  readonly rows: readonly (unknown extends Row ? AnyRow : { readonly [Column in keyof Row]: Row[Column] })[]
-  /** Of a paginated query: the size of its window. A further row means that more follow. */
-  readonly window?: number
-}
 
 const NONE: QueryState<AnyRow>['rows'] = []
 /** Without an answer for this long, the network may be dropping packets. */
@@ -28,11 +22,11 @@ const OVERDUE_MS = 1000
 type Provisional = Pick<QueryState<AnyRow>, 'rows' | 'unknown'>
 
 /** The one implementation of a live query. The hub hands it frames while it is in use. */
-export function createSharedQuery(link: Link, hub: Hub, name: string, input: unknown, invalid?: TidewireError) {
-  const { _connection: connection, _next } = link
+export function createSharedQuery(context: QueryContext, hub: Hub, name: string, input: unknown, invalid?: TidewireError) {
+  const { connection } = context
   const { _queue: queue } = connection
   // Always the same: so the server handles an unsubscribe and what follows it in order.
-  const sid = _next()
+  const sid = context.nextId()
   const store = createStore<QueryState<AnyRow>>({ status: 'idle', rows: NONE }, hub._tell)
   let listening = 0
   let list: List | undefined
@@ -104,7 +98,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
   function ask(first?: boolean): void {
     repair._cancel()
     waiting = true
-    const resolved = link._local ? link._local._resolve(input) : input
+    const resolved = context.plugin ? context.plugin.resolveInput(input) : input
     self._blocked = resolved === undefined
     if (self._blocked) return show()
     const own = list?._epoch === CORRECTED ? list : undefined
@@ -163,11 +157,11 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     if (!frame.last) return
     const whole = decode(parts)
     parts = undefined
-    if (whole) hub._take(whole)
+    if (whole) hub.onFrame(whole)
   }
 
   function take(frame: RowsFrame): void {
-    if (link._local?._defers(self, frame)) return
+    if (context.plugin?.deferFrame(self, frame)) return
     const { type, version, sum } = frame
     if (type === 'snapshot') {
       const next = 'items' in frame ? fromItems(frame, offered ?? list) : fromSnapshot(frame, list ?? offered)
@@ -286,9 +280,9 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
     /** Whether a state has the rows that the server has, even if the server calls them stale. */
     _arrived: ({ status }: QueryState<AnyRow>): boolean => status === 'live' || (status === 'stale' && !waiting && !self._inDoubt),
     /** Calls `done` once no row that has arrived is hidden for a moment by `tidewire/local`. */
-    _whenWhole: (done: () => void): void => (link._local ? link._local._whenWhole(self, done) : done()),
+    _whenWhole: (done: () => void): void => (context.plugin ? context.plugin.whenComplete(self, done) : done()),
     getSnapshot(): QueryState<AnyRow> {
-      link._local?._flush()
+      context.plugin?.beforeRead()
       self._catchUp?.()
       return store.getSnapshot()
     },
@@ -304,12 +298,12 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       // Before run is called: it is told that the rows are on their way.
       if (!hold._level) hold._settle()
       hold._changed()
-      if (listening === 1) link._local?._listened(self)
+      if (listening === 1) context.plugin?.onListenersChanged(self)
       const off = store.subscribe(run)
       return disposer(() => {
         off()
         listening--
-        if (!listening) link._local?._listened(self)
+        if (!listening) context.plugin?.onListenersChanged(self)
         hold._changed()
       })
     },
@@ -337,17 +331,17 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       show()
     },
 
-    _ready: hold._settle,
-    _again: hold._again,
+    onConnect: hold._settle,
+    onReauthorize: hold._again,
 
     // An answer may have been lost. Asking again would restart one that is arriving in parts.
-    _beat(): void {
+    onHeartbeat(): void {
       if (!waiting || parts || self._deferred || !hold._level || store.getSnapshot().status === 'refused') return
       leaving = 0
       ask()
     },
 
-    _lost(): void {
+    onDisconnect(): void {
       leaving = 0
       cut()
       hold._lost()
@@ -362,7 +356,7 @@ export function createSharedQuery(link: Link, hub: Hub, name: string, input: unk
       show()
     },
 
-    _take(frame: ServerFrame): void {
+    onFrame(frame: ServerFrame): void {
       if ('sum' in frame) {
         if (frame.qid === self._qid) take(frame)
       } else if (frame.type === 'part') {
@@ -423,4 +417,25 @@ export function queriesOf(client: { _each(call: (one: object) => void): void }):
   const queries: SharedQuery[] = []
   client._each((one) => 'drifts' in one && queries.push(one as SharedQuery))
   return queries
+}
+
+/** How a plugin takes part in the life of a query. */
+export interface QueryPlugin extends HubPlugin {
+  /** Returns the input with real keys, or undefined while it has a temporary one. */
+  resolveInput(input: unknown): unknown
+  /** Returns true if the plugin delivers the frame later. */
+  deferFrame(query: SharedQuery, frame: RowsFrame): boolean
+  beforeRead(): void
+  /** The query has got its first listener, or lost its last. */
+  onListenersChanged(query: SharedQuery): void
+  /** Calls `done` once the plugin hides none of the query's rows. */
+  whenComplete(query: SharedQuery, done: () => void): void
+}
+
+interface QueryContext extends Context {
+  readonly plugin?: QueryPlugin | undefined
+}
+
+export interface QueryHost extends Host {
+  readonly _hub: Hub
 }

@@ -1,5 +1,5 @@
-import type { ReachedFrame, ServerFrame, SubscribedFrame } from '../socket/frames.js'
-import { createTimer } from '../socket/timer.js'
+import type { ReachedFrame, ServerFrame, SubscribedFrame } from '../protocol/frames.js'
+import { createTimer } from '../util/timer.js'
 import { keepsRows, type List } from './list.js'
 
 export const RESUMPTION_ID = 'resumed'

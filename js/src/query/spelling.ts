@@ -2,8 +2,8 @@
  * Gives equal filters and sorts one spelling, so that they share a subscription and a stored list.
  * Whatever is invalid stays, so that the server reports it.
  */
-import type { QueryInput } from '../held/definitions.js'
-import { canonical } from './checksum.js'
+import type { QueryInput } from '../definitions/definitions.js'
+import { canonical } from '../util/checksum.js'
 
 export const isObject = (value: unknown): value is QueryInput =>
   !!value && typeof value === 'object' && !Array.isArray(value)

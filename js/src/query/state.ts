@@ -1,4 +1,4 @@
-import type { Standing } from '../held/hold.js'
+import type { Standing } from '../subscription/lifecycle.js'
 
 /**
  * The rows in the order of the query, and whether they follow the database. `rows` is the same

@@ -1,5 +1,5 @@
-import type { Client } from '../client.js'
-import { onWake } from '../platform.js'
+import type { Client } from '../client/client.js'
+import { onWake } from '../util/platform.js'
 import { type Attempt, Follower } from './follower.js'
 import { INTERVAL_MS } from './pace.js'
 import { Scheduler } from './scheduler.js'

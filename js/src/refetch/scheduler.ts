@@ -1,5 +1,5 @@
-import { isHidden } from '../platform.js'
-import { createTimer } from '../socket/timer.js'
+import { isHidden } from '../util/platform.js'
+import { createTimer } from '../util/timer.js'
 import type { Follower } from './follower.js'
 import type { QueryClientLike } from './tanstack.js'
 

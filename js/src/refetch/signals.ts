@@ -1,7 +1,7 @@
-import type { Client, LinkedClient } from '../client.js'
+import type { Client, LinkedClient } from '../client/client.js'
 import type { HubQuery } from '../query/hub.js'
-import type { ChangedFrame, ServerFrame } from '../socket/frames.js'
-import type { Entry } from '../socket/queue.js'
+import type { ChangedFrame, ServerFrame } from '../protocol/frames.js'
+import type { Entry } from '../connection/queue.js'
 
 /** The ticket of a response whose statements the backend could not register. */
 export const NO_TICKET = 'none'
@@ -40,15 +40,13 @@ export class Signals {
   readonly #waits = new Map<string, Wait>()
   readonly #receiver: HubQuery = {
     _qid: undefined,
-    _ready: () => {
+    onConnect: () => {
       for (const [sid, wait] of this.#waits) this.#subscribe(sid, wait)
     },
-    _lost: () => {
+    onDisconnect: () => {
       for (const wait of this.#waits.values()) wait.request = undefined
     },
-    _take: (frame) => this.#handle(frame),
-    _again: () => {},
-    _beat: () => {},
+    onFrame: (frame) => this.#handle(frame),
   }
 
   constructor(client: LinkedClient) {
@@ -57,18 +55,18 @@ export class Signals {
 
   /** Calls the listener once, and not before this returns. The result cancels the wait. */
   wait(ticket: Ticket, listener: (signal: Signal) => void): () => void {
-    const { _link: link, _hub: hub } = this.#client
-    const sid = link._next()
+    const { _context: context, _hub: hub } = this.#client
+    const sid = context.nextId()
     const wait: Wait = { ticket, listener }
     this.#waits.set(sid, wait)
     if (ticket.ticket === NO_TICKET) this.#giveUp(sid)
-    else if (link._connection._connected) this.#subscribe(sid, wait)
+    else if (context.connection._connected) this.#subscribe(sid, wait)
     hub._use(this.#receiver, true)
     return () => this.#cancel(sid)
   }
 
   #subscribe(sid: string, wait: Wait): void {
-    const { _welcome: welcome, _queue: queue, _state: state } = this.#client._link._connection
+    const { _welcome: welcome, _queue: queue, _state: state } = this.#client._context.connection
     if (wait.request) return
     // The worker that tabs share may be of an earlier release, as long as one of its tabs is open.
     const isRelayed = state.getSnapshot().tabs !== 'shared' || welcome?.relaysTickets
@@ -77,7 +75,7 @@ export class Signals {
   }
 
   #cancel(sid: string): void {
-    const { _queue: queue } = this.#client._link._connection
+    const { _queue: queue } = this.#client._context.connection
     const request = this.#remove(sid)?.request
     if (!request) return
     const wasUnsent = queue._withdraw(request)

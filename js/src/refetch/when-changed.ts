@@ -1,6 +1,6 @@
-import type { Client } from '../client.js'
-import { isHidden, onWake } from '../platform.js'
-import { createTimer } from '../socket/timer.js'
+import type { Client } from '../client/client.js'
+import { isHidden, onWake } from '../util/platform.js'
+import { createTimer } from '../util/timer.js'
 import { backoffMs, INTERVAL_MS, Pace } from './pace.js'
 import { signalsOf } from './signals.js'
 

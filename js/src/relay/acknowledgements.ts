@@ -3,7 +3,7 @@
 // A page that subscribes with `ack` reports the offset up to which it has processed messages. The
 // server sees one subscriber, so the relay reports the page that is furthest behind: with pages at
 // 40 and 35, it acknowledges 35. Pages that subscribed without `ack` do not count.
-import { createTimer } from '../socket/timer.js'
+import { createTimer } from '../util/timer.js'
 import type { Page } from './page.js'
 import type { Link, ServerSubscription } from './server-subscription.js'
 

@@ -4,8 +4,8 @@
 // patches by version. The server repeats frames when the relay fetches history for a page, so each
 // page gets only the frames after its own position. If page A is at 9 and the relay fetches 6 to 9
 // for page B, only B receives them, and both receive 10.
-import type { PartFrame, RowsFrame } from '../socket/frames.js'
-import { withPart } from '../socket/parts.js'
+import type { PartFrame, RowsFrame } from '../protocol/frames.js'
+import { withPart } from '../protocol/parts.js'
 import type { Publication } from './frames.js'
 import { Ring } from './ring.js'
 import type { ServerSubscription, Subscriber } from './server-subscription.js'

@@ -1,6 +1,6 @@
 // The frames that the relay reads. They are the frames of spec/protocol.md, with the members that
 // only a shared connection uses. A frame of any other type passes through the relay unchanged.
-import type * as wire from '../socket/frames.js'
+import type * as wire from '../protocol/frames.js'
 
 /** Any frame, with the members that say which subscription it concerns and how that ended. */
 export interface Frame {

@@ -1,4 +1,4 @@
-import { decode, PROTOCOL } from '../socket/frames.js'
+import { decode, PROTOCOL } from '../protocol/frames.js'
 
 // Behind a proxy, finding a transport can take more than 6 s.
 const TIMEOUT_MS = 8000

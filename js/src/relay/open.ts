@@ -1,6 +1,6 @@
-import { areValid, withFallback } from '../fallback/race.js'
-import type { TransportOptions } from '../fallback/types.js'
-import type { WebSocketLike } from '../socket/connection.js'
+import { areValid, withFallback } from '../transport/race.js'
+import type { TransportOptions } from '../transport/types.js'
+import type { WebSocketLike } from '../transport/types.js'
 import type { Port } from './page.js'
 import { sharedSocket } from './socket.js'
 

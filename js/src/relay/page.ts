@@ -1,5 +1,4 @@
-import type { TransportOptions } from '../fallback/types.js'
-import type { Uplink } from './uplink.js'
+import type { TransportOptions } from '../transport/types.js'
 
 /** One end of a MessageChannel, or of anything that behaves the same. */
 export interface Port {
@@ -44,7 +43,7 @@ const LARGE_FRAMES = 3
 export class Page {
   readonly _tab: string
   readonly #port: Port
-  readonly #uplink: Uplink
+  readonly #uplink: PageOwner
   #unread = 0
   #largest = 0
   readonly #over = new AbortController()
@@ -52,7 +51,7 @@ export class Page {
   /** It waits for the answer to a hello. */
   _greets = false
 
-  constructor(port: Port, uplink: Uplink, tab: string) {
+  constructor(port: Port, uplink: PageOwner, tab: string) {
     this.#port = port
     this.#uplink = uplink
     this._tab = tab
@@ -102,4 +101,10 @@ export class Page {
     this.#over.abort()
     this.#uplink.removePage(this, code)
   }
+}
+
+/** What a page reports to. */
+interface PageOwner {
+  handlePageFrame(page: Page, text: string): void
+  removePage(page: Page, code: number): void
 }

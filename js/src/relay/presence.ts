@@ -6,7 +6,7 @@
 //
 //   {"type":"presence","channel":"room.1","tab":"42","data":{"name":"Ann"}}
 //   {"type":"presence","channel":"room.1","tab":"42","gone":true}
-import type { PresenceFrame, PresenceRequest, StateFrame } from '../socket/frames.js'
+import type { PresenceFrame, PresenceRequest, StateFrame } from '../protocol/frames.js'
 import type { Refusal } from './frames.js'
 import type { Page } from './page.js'
 import { Ring } from './ring.js'

@@ -1,5 +1,5 @@
-import { withFallback } from '../fallback/race.js'
-import type { WebSocketLike } from '../socket/connection.js'
+import { withFallback } from '../transport/race.js'
+import type { WebSocketLike } from '../transport/types.js'
 import { identify } from './identify.js'
 import { type FromPage, Page, type Port } from './page.js'
 import { trim } from './ring.js'

@@ -9,7 +9,7 @@
 // For a live query, a fetch asks for a snapshot and ends with it.
 //
 // A fetch moves the subscription's position at the server, so only one runs at a time.
-import type { SubscribedFrame } from '../socket/frames.js'
+import type { SubscribedFrame } from '../protocol/frames.js'
 import type { Feed } from './feed.js'
 import type { Since } from './frames.js'
 import type { Page } from './page.js'

@@ -6,7 +6,7 @@
 //
 // The relay repeats `subscribe` with the same sid to change an option, to keep presence alive, or
 // to fetch history. The server responds to these requests in order.
-import type { SubscribedFrame } from '../socket/frames.js'
+import type { SubscribedFrame } from '../protocol/frames.js'
 import type { Frame, PageSubscribe, Since } from './frames.js'
 import type { Page } from './page.js'
 

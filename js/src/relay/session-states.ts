@@ -2,7 +2,7 @@
 //
 // A state is a session's ephemeral value, such as a cursor. A member is a user in the channel's
 // presence roster, and has a session for each of its tabs.
-import type { PresenceFrame } from '../socket/frames.js'
+import type { PresenceFrame } from '../protocol/frames.js'
 import { trim } from './ring.js'
 
 // The server reports no departure for a member that the roster does not list, so the states need a

@@ -3,7 +3,7 @@
 // The server sends `welcome` in response to each `hello` of the relay. A page that has sent its own
 // `hello` gets a copy of the next one, with its own session id: in the session "s1", the page with
 // the tab id "42" has the session "s1.42". Any page may renew the connection's token with `auth`.
-import type { Welcome } from '../socket/frames.js'
+import type { Welcome } from '../protocol/frames.js'
 import type { Page } from './page.js'
 
 export class Session {

@@ -1,5 +1,5 @@
-import type { TransportOptions } from '../fallback/types.js'
-import type { WebSocketLike } from '../socket/connection.js'
+import type { TransportOptions } from '../transport/types.js'
+import type { WebSocketLike } from '../transport/types.js'
 import type { FromPage, Port, ToPage } from './page.js'
 import type { Locks } from './relay.js'
 

@@ -7,7 +7,7 @@
 //   replay    answers a page's `subscribe` from the cache, or by a fetch of earlier frames
 //   presence  the channel's roster
 //   acks      the channel's acknowledgements
-import type { RowsFrame, SubscribedFrame } from '../socket/frames.js'
+import type { RowsFrame, SubscribedFrame } from '../protocol/frames.js'
 import { Acknowledgements, type AckTimer } from './acknowledgements.js'
 import { Feed } from './feed.js'
 import type { PageSubscribe, Publication, Refusal } from './frames.js'

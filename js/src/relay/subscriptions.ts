@@ -6,7 +6,7 @@
 // A sid is a subscription's id, which differs between the relay and each page. A qid names a live
 // query's result in the server's frames. A spare subscription is one that no page shows, which the
 // server may end to make room. A subscription on standby waits until a row guard grants access.
-import { decode, type PartFrame, type RowsFrame, type StatusFrame, type UnsubscribedFrame } from '../socket/frames.js'
+import { decode, type PartFrame, type RowsFrame, type StatusFrame, type UnsubscribedFrame } from '../protocol/frames.js'
 import { AckTimer } from './acknowledgements.js'
 import type { Frame, PageSubscribe, Refusal } from './frames.js'
 import type { Page } from './page.js'

@@ -2,7 +2,7 @@
 //
 // Each is a subscription of its own at the server, because it has its own `after` and ends with its
 // first signal. The relay only replaces the sid, since each page numbers its own.
-import type { TicketFrame } from '../socket/frames.js'
+import type { TicketFrame } from '../protocol/frames.js'
 import type { Frame } from './frames.js'
 import type { Page } from './page.js'
 import type { Connection } from './subscriptions.js'

@@ -1,6 +1,6 @@
-import type { MutationDefinition } from '../mutation.js'
-import type { AnyCommitted } from '../write/committed.js'
-import type { WebhookEvent } from './webhooks.js'
+import type { ClosedBy } from '../stream/types.js'
+import type { MutationDefinition } from '../mutation/define.js'
+import type { AnyCommitted } from '../mutation/committed.js'
 
 type Awaitable<T> = T | PromiseLike<T>
 
@@ -154,3 +154,44 @@ export interface Exchange<Context> {
 export function actorOf(sent: Partial<Actor> | undefined): Actor {
   return { id: sent?.id, claims: sent?.claims ?? {} }
 }
+
+/** A webhook event. A newer server may send other types, which a callback should ignore. */
+export type WebhookEvent<Committed = AnyCommitted> = {
+  /** Events are ordered within a partition. */
+  readonly partition: number
+  /** Changes when the server's store has lost the partition. */
+  readonly epoch: string
+  /** Increases within a partition. A repeated event has the same one. */
+  readonly seq: number
+  /** In RFC 3339 format. */
+  readonly time: string
+} & (
+  | { readonly type: 'connected' | 'disconnected'; readonly actor: string }
+  | { readonly type: 'joined' | 'left'; readonly channel: string; readonly actor: string; readonly data?: unknown }
+  | { readonly type: 'occupied' | 'vacated'; readonly channel: string }
+  /** A document was edited. These events have no order, and a repeated one has a new `seq`. */
+  | {
+      readonly type: 'changed'
+      readonly document: string
+      /** The values of the pattern's parameters, unescaped. */
+      readonly params: Readonly<Record<string, string>>
+      /** The users who have edited it since its last event. */
+      readonly actors: readonly string[]
+    }
+  /** A mutation has committed. */
+  | (Committed & {
+      readonly type: 'committed'
+      /** Stays the same if an event that was set aside comes again with a new `seq`. */
+      readonly id: string
+      /** Missing for an anonymous user. */
+      readonly actor?: string
+      /** The event would exceed 256 KiB, and has only its input and the keys of its records. */
+      readonly truncated?: true
+    })
+  /** A durable stream has ended. */
+  | { readonly type: 'closed'; readonly stream: string; readonly closedBy: ClosedBy }
+  /** Forget what this partition has reported. Events for its current state follow. */
+  | { readonly type: 'reset' }
+  /** Sent by `tidewire doctor`. */
+  | { readonly type: 'test' }
+)

@@ -1,10 +1,10 @@
-import type { Message } from '../channel/channel.js'
+import type { Message } from '../channel/messages.js'
 import type { Published } from '../channel/publisher.js'
 import { type Member, NOBODY, rosterAfter } from '../channel/roster.js'
-import { TidewireError } from '../error.js'
-import { type ChannelRef, isName } from '../held/definitions.js'
-import type { PresenceFrame } from '../socket/frames.js'
-import { randomId } from '../socket/id.js'
+import { TidewireError } from '../util/error.js'
+import { type ChannelRef, isName } from '../definitions/definitions.js'
+import type { PresenceFrame } from '../protocol/frames.js'
+import { randomId } from '../util/id.js'
 import { type Endpoint, request } from './request.js'
 
 export interface BackendPublishOptions {

@@ -1,4 +1,4 @@
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 import type { ReadOptions } from './read.js'
 import { type Endpoint, exchange, request, sleep } from './request.js'
 

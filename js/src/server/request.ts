@@ -1,5 +1,5 @@
-import { type ErrorDetails, TidewireError } from '../error.js'
-import { encodeInput } from '../socket/json.js'
+import { type ErrorDetails, TidewireError } from '../util/error.js'
+import { encodeInput } from '../util/json.js'
 
 /** A Tidewire server, and how long to wait for it. */
 export interface Endpoint {

@@ -1,5 +1,5 @@
 // Signatures as https://www.standardwebhooks.com specifies them.
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 
 const TOLERANCE_SECONDS = 300
 const MIN_SECRET_BYTES = 16

@@ -1,4 +1,4 @@
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 import type { ClosedBy } from '../stream/types.js'
 import { type Endpoint, type Outcome, retry, sleep } from './request.js'
 import { submit, submitNow, TICK_MS, type Write, type Written } from './stream-batch.js'

@@ -1,4 +1,4 @@
-import { TidewireError } from '../error.js'
+import { TidewireError } from '../util/error.js'
 import type { BodyDecoder } from './decode.js'
 import type { ClosedBy } from './types.js'
 

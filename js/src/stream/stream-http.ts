@@ -1,13 +1,13 @@
 /** A client's requests to the address of a durable stream. */
-import type { LinkedClient } from '../client.js'
-import { TidewireError } from '../error.js'
-import { withTimeout } from '../socket/timer.js'
-import { type Problem, requireUser } from '../write/request.js'
+import type { Host } from '../subscription/context.js'
+import { TidewireError } from '../util/error.js'
+import { withTimeout } from '../util/timer.js'
+import { type Problem, requireUser } from '../mutation/request.js'
 
 const STOP_MS = 40_000
 
 /** The address of a stream on the client's own server. */
-export function addressOf(client: LinkedClient, name: string): string {
+export function addressOf(client: Host, name: string): string {
   const socket = String(client._options.url).replace(/^ws/, 'http')
   // The URL of React Native appends a relative path, and does not replace the last segment.
   const absolute = /^\w+:/.test(socket) ? socket : new URL(socket, globalThis.location?.href).href
@@ -18,7 +18,7 @@ export const temporary = (cause: unknown) =>
   new TidewireError('CONNECTION_FAILED', { cause: String(cause), retryAfterMs: 0 })
 
 /** Returns the token for a request. It throws while nobody knows whose the next token is. */
-export async function tokenOf({ _link: { _connection: connection } }: LinkedClient): Promise<string | undefined> {
+export async function tokenOf({ _context: { connection } }: Host): Promise<string | undefined> {
   connection._use()
   try {
     if (connection._stopped) throw connection._stopped
@@ -30,20 +30,20 @@ export async function tokenOf({ _link: { _connection: connection } }: LinkedClie
 }
 
 /** Returns the error of a response. It has `retryAfterMs` if another attempt can help. */
-export function errorOf(client: LinkedClient, token: string | undefined, problem: Problem): TidewireError {
+export function errorOf(client: Host, token: string | undefined, problem: Problem): TidewireError {
   const { status, code = 'CONNECTION_FAILED', detail } = problem
-  if (status === 401) client._link._connection._tokens._refused(token)
+  if (status === 401) client._context.connection._tokens._refused(token)
   const temporary = status === 401 || status === 429 || status >= 500
   return new TidewireError(code, { retryAfterMs: temporary ? 0 : undefined, ...problem, cause: detail })
 }
 
 /** Closes a stream for everybody. It succeeds also if the stream is closed already. */
-export function closeStream(client: LinkedClient, name: string): Promise<void> {
+export function closeStream(client: Host, name: string): Promise<void> {
   return withTimeout(STOP_MS, (signal) => closeWithRetries(client, name, signal))
 }
 
-async function closeWithRetries(client: LinkedClient, name: string, signal: AbortSignal): Promise<void> {
-  const { _connection: connection } = client._link
+async function closeWithRetries(client: Host, name: string, signal: AbortSignal): Promise<void> {
+  const { connection } = client._context
   const backoff = connection._newBackoff()
   for (;;) {
     try {

@@ -1,7 +1,7 @@
-import type { LinkedClient } from '../client.js'
-import { TidewireError } from '../error.js'
-import type { Observable } from '../held/observable.js'
-import { abortReason } from '../platform.js'
+import type { Host } from '../subscription/context.js'
+import { TidewireError } from '../util/error.js'
+import type { Observable } from '../util/observable.js'
+import { abortReason } from '../util/platform.js'
 import type { ClosedBy, StreamState } from './types.js'
 
 type SharedStream = Observable<StreamState> & { readonly _resets: number }
@@ -15,11 +15,11 @@ function complete(closedBy: ClosedBy): ClosedBy {
 
 /** Yields the values of a stream. `signal` makes it throw, also while it waits for the next. */
 export async function* iterate(
-  client: LinkedClient,
+  client: Host,
   stream: SharedStream,
   signal?: AbortSignal,
 ): AsyncGenerator<unknown, ClosedBy> {
-  const { _connection: connection } = client._link
+  const { connection } = client._context
   const resets = stream._resets
   let wake = () => {}
   const notify = () => wake()

@@ -2,9 +2,9 @@
  * Reads a durable stream over a WebSocket of its own, from a server that has no subscriptions to
  * streams. It is loaded only for such a server.
  */
-import type { LinkedClient } from '../client.js'
-import { createTimer } from '../socket/timer.js'
-import { subprotocols } from '../socket/token.js'
+import type { Host } from '../subscription/context.js'
+import { createTimer } from '../util/timer.js'
+import { subprotocols } from '../connection/token.js'
 import { type Batch, type Cursor, cursorAt, type Follower, gap, PARTS } from './cursor.js'
 import { createDecoder } from './decode.js'
 import { addressOf, errorOf, temporary, tokenOf } from './stream-http.js'
@@ -23,7 +23,7 @@ interface Control {
 
 /** Follows a stream until `signal` aborts. It rejects when the connection ends before that. */
 export async function followSocket(
-  client: LinkedClient,
+  client: Host,
   name: string,
   cursor: Cursor,
   follower: Follower,

@@ -1,9 +1,9 @@
-import type { LinkedClient } from '../client.js'
-import { TidewireError } from '../error.js'
-import { belongsTo } from '../held/initial.js'
-import { createStore, type Observable } from '../held/observable.js'
-import type { Active } from '../link.js'
-import { createTimer } from '../socket/timer.js'
+import type { Host } from '../subscription/context.js'
+import type { Subscriber } from '../subscription/context.js'
+import { TidewireError } from '../util/error.js'
+import { belongsTo } from '../definitions/initial.js'
+import { createStore, type Observable } from '../util/observable.js'
+import { createTimer } from '../util/timer.js'
 import { cursorAt, type Follower, gap } from './cursor.js'
 import { type Attempt, subscribe } from './subscription.js'
 import type { ClosedBy, InitialStream, StreamState } from './types.js'
@@ -42,10 +42,10 @@ export function stateOf<Value>({ values, closedBy }: InitialStream<Value>): Stre
   return { status: closedBy ? 'closed' : 'loading', values, text: textOf(values), closedBy }
 }
 
-export function sharedStream(client: LinkedClient, name: string, initial?: InitialStream) {
+export function sharedStream(client: Host, name: string, initial?: InitialStream) {
   // No channel's name has a space, and a query's key begins with a bracket.
   const stream = client._shared(`stream ${name}`, () => createSharedStream(client, name))
-  if (initial?.name === name && belongsTo(initial, client._link._connection._person)) stream._begin(initial)
+  if (initial?.name === name && belongsTo(initial, client._context.connection._person)) stream._begin(initial)
   return stream
 }
 
@@ -57,9 +57,9 @@ function notLoaded(error: unknown): never {
   throw new TidewireError('CONNECTION_FAILED', { cause: String(error), retryAfterMs: 0 })
 }
 
-function createSharedStream(client: LinkedClient, name: string) {
-  const { _link: link } = client
-  const { _connection: connection } = link
+function createSharedStream(client: Host, name: string) {
+  const { _context: context } = client
+  const { connection } = context
   const channel = `stream/${name}`
   const backoff = connection._newBackoff()
   const retry = createTimer()
@@ -73,7 +73,7 @@ function createSharedStream(client: LinkedClient, name: string) {
   let misses = 0
 
   const store = createStore<StreamState>(NO_STREAM, undefined, (watched) => {
-    link._keep(store, self, watched)
+    context.pin(store, self, watched)
     // A new subscriber gets another attempt.
     if (watched && state().status === 'refused') reset(NO_STREAM)
     if (watched) start()
@@ -82,12 +82,11 @@ function createSharedStream(client: LinkedClient, name: string) {
   const state = store.getSnapshot
   const isOver = () => state().status === 'closed' || state().status === 'refused'
 
-  const active: Active = {
-    _ready: read,
-    _again() {}, // What was refused is in standby, or has its timer.
-    _take: (frame) => attempt?._take?.(frame),
-    _beat: () => attempt?._beat?.(),
-    _lost: interrupt,
+  const active: Subscriber = {
+    onConnect: read,
+    onFrame: (frame) => attempt?._take?.(frame),
+    onHeartbeat: () => attempt?._beat?.(),
+    onDisconnect: interrupt,
   }
 
   function start(): void {
@@ -98,7 +97,7 @@ function createSharedStream(client: LinkedClient, name: string) {
 
   /** From now on, the connection says when it is ready. */
   function attach(): void {
-    link._use(channel, active, true)
+    context.attach(channel, active)
     interrupt()
   }
 
@@ -106,7 +105,7 @@ function createSharedStream(client: LinkedClient, name: string) {
     if (!connection._connected) return
     endAttempt()
     if (connection._welcome?.streams) {
-      attempt = subscribe(link, channel, cursor, follower)
+      attempt = subscribe(context, channel, cursor, follower)
       return
     }
     const ended = new AbortController()
@@ -190,7 +189,7 @@ function createSharedStream(client: LinkedClient, name: string) {
 
   function leave(): void {
     endAttempt()
-    link._use(channel, active, false)
+    context.detach(channel, active)
   }
 
   function pause(): void {

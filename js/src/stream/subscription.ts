@@ -1,6 +1,6 @@
-import { TidewireError } from '../error.js'
-import type { Link } from '../link.js'
-import type { ServerFrame, SubscribedFrame } from '../socket/frames.js'
+import type { Context } from '../subscription/context.js'
+import { TidewireError } from '../util/error.js'
+import type { ServerFrame, SubscribedFrame } from '../protocol/frames.js'
 import { type Cursor, type Follower, gap } from './cursor.js'
 import { createDecoder, isJSON } from './decode.js'
 import type { ClosedBy } from './types.js'
@@ -27,9 +27,9 @@ export interface Attempt {
 }
 
 /** Subscribes to a stream on the client's connection, as to a channel with history. */
-export function subscribe(link: Link, channel: string, cursor: Cursor, follower: Follower): Attempt {
-  const { _queue: queue } = link._connection
-  const sid = link._next()
+export function subscribe(context: Context, channel: string, cursor: Cursor, follower: Follower): Attempt {
+  const { _queue: queue } = context.connection
+  const sid = context.nextId()
   let phase: 'asking' | 'reading' | 'standby' | 'ended' = 'asking'
   const retry = () => follower._failed(new TidewireError('UNSUBSCRIBED', { retryAfterMs: 0 }))
   const since = { offset: cursor._at, epoch: cursor._epoch }

@@ -1,4 +1,4 @@
-import type { TidewireError } from '../error.js'
+import type { TidewireError } from '../util/error.js'
 
 /**
  * Who ended a durable stream. Only `writer` means that it is complete. Otherwise a `client` stopped

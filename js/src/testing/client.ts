@@ -1,17 +1,18 @@
-import { type Client, type ClientWithStreams, createClient, type LinkedClient } from '../client.js'
-import { type ErrorDetails, TidewireError } from '../error.js'
-import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from '../held/definitions.js'
-import type { Disposes } from '../held/dispose.js'
-import type { StreamName } from '../held/names.js'
-import { orm } from '../held/orm.js'
+import { type Client, type ClientWithStreams, createClient, type LinkedClient } from '../client/client.js'
+import { type ErrorDetails, TidewireError } from '../util/error.js'
+import type { AnyRow, ChannelRef, ChannelTypes, QueryRef, TypeOf } from '../definitions/definitions.js'
+import type { Disposes } from '../util/dispose.js'
+import type { StreamName } from '../definitions/names.js'
+import { orm } from '../mutation/orm-hooks.js'
 import type { LocalOptions } from '../local/types.js'
-import type { MutationDefinition, MutationRef, Writing } from '../mutation.js'
-import { randomId } from '../socket/id.js'
+import type { MutationDefinition, Writing } from '../mutation/define.js'
+import type { MutationRef } from '../mutation/types.js'
+import { randomId } from '../util/id.js'
 import type { ClosedBy } from '../stream/types.js'
-import { requireValid } from '../write/input.js'
-import { registry } from '../write/registry.js'
-import { isOnce } from '../write/send.js'
-import { copyInput, underway } from '../write/writing.js'
+import { requireValid } from '../mutation/input.js'
+import { registry } from '../mutation/registry.js'
+import { isOnce } from '../mutation/send.js'
+import { copyInput, underway } from '../mutation/writing.js'
 import { StubServer } from './stub.js'
 import { shapeOf, stubLocal } from './stub-local.js'
 
@@ -122,7 +123,7 @@ export function createTestClient({ user, claims, local }: TestClientOptions = {}
     // A write that is sent once bypasses the outbox, so its handler takes the place of its `send`.
     const send = (input: unknown) => run(write.mutation, input)
     const stubbed = isOnce(write._options) ? { ...write, _options: { ...write._options, send } } : write
-    const writing = linked._link._local?._mutate(stubbed)
+    const writing = linked._context.plugin?.mutate(stubbed)
     if (!writing) return underway(write.mutation, runIfValid(write))
     // The rows get a write only when the test sets them, which nothing should have to wait for.
     return Object.defineProperty(writing, 'settled', { get: () => writing.accepted })

@@ -1,14 +1,14 @@
-import type { LinkedClient } from '../client.js'
-import { TidewireError } from '../error.js'
-import type { LocalOption } from '../link.js'
+import type { LinkedClient } from '../client/client.js'
+import { TidewireError } from '../util/error.js'
+import type { LocalOption } from '../client/client.js'
 import { choicesOf, filtered, sorted } from '../local/choices.js'
 import { createLocal } from '../local/local.js'
 import { createOutbox } from '../local/outbox.js'
 import type { LocalOptions } from '../local/types.js'
 import type { OutboxStorage, Outcome, Write } from '../local/write.js'
 import { queriesOf } from '../query/query.js'
-import type { Shape } from '../socket/frames.js'
-import type { Columns } from '../write/tx.js'
+import type { Shape } from '../protocol/frames.js'
+import type { Columns } from '../definitions/tx.js'
 
 type Run = (mutation: string, input: unknown) => Promise<unknown>
 
@@ -34,7 +34,7 @@ export function stubLocal(options: LocalOptions, run: Run): LocalOption {
     }
   }
   return (client) => {
-    const ready = () => client._link._connection._connected
+    const ready = () => client._context.connection._connected
     const outbox: typeof createOutbox = (real) => createOutbox({ ...real, send, ready })
     return createLocal(client, { storage: memoryStorage(), ...options }, outbox)
   }

@@ -1,10 +1,10 @@
-import type { AnyRow, QueryRef } from '../held/definitions.js'
-import { canonical } from '../query/checksum.js'
+import type { AnyRow, QueryRef } from '../definitions/definitions.js'
+import { canonical } from '../util/checksum.js'
 import { digest, fromSnapshot } from '../query/list.js'
 import { spellInput } from '../query/spelling.js'
-import type { WebSocketLike } from '../socket/connection.js'
-import type { Shape, WireMember } from '../socket/frames.js'
-import { encodeInput } from '../socket/json.js'
+import type { WebSocketLike } from '../transport/types.js'
+import type { Shape, WireMember } from '../protocol/frames.js'
+import { encodeInput } from '../util/json.js'
 import { StubStreams } from './stub-streams.js'
 
 /** What a test has said about a query. */

@@ -5,9 +5,9 @@ import { afterNextRender, type ApplicationRef, Component as component, isSignal,
 import { bootstrapApplication } from '@angular/platform-browser'
 import { provideServerRendering, renderApplication } from '@angular/platform-server'
 import { describe, vi } from 'vitest'
-import * as angular from '../../src/angular.js'
-import { useLiveChat } from '../../src/ai/angular.js'
-import { useDocument } from '../../src/yjs/angular.js'
+import * as angular from '../../src/bindings/angular.js'
+import { useLiveChat } from '../../src/integrations/ai/angular.js'
+import { useDocument } from '../../src/integrations/yjs/angular.js'
 import { cases, type Component, type Hooks } from './cases/hooks.js'
 
 /** Gives the values of signals as members. */

@@ -6,9 +6,9 @@ import { expect, it, onTestFinished } from 'vitest'
 import { createSSRApp } from 'vue'
 import { renderToString as renderVue } from 'vue/server-renderer'
 import { defineQuery, type InitialRows, type PagedState, paginate } from '../../src/index.js'
-import * as react from '../../src/react.js'
-import * as solid from '../../src/solid.js'
-import * as vue from '../../src/vue.js'
+import * as react from '../../src/bindings/react.js'
+import * as solid from '../../src/bindings/solid.js'
+import * as vue from '../../src/bindings/vue.js'
 import { World } from '../fake.js'
 
 type Row = { id: number }

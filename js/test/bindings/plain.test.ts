@@ -1,5 +1,5 @@
 import { describe } from 'vitest'
-import { theClient } from '../../src/client.js'
+import { theClient } from '../../src/client/client.js'
 import type { Observable } from '../../src/index.js'
 import { cases, type Component, type Hooks } from './cases/hooks.js'
 

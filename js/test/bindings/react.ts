@@ -1,8 +1,8 @@
 import { createElement as h, StrictMode, useEffect } from 'react'
 import type { Root } from 'react-dom/client'
-import * as react from '../../src/react.js'
-import { useLiveChat } from '../../src/ai/react.js'
-import { useDocument } from '../../src/yjs/react.js'
+import * as react from '../../src/bindings/react.js'
+import { useLiveChat } from '../../src/integrations/ai/react.js'
+import { useDocument } from '../../src/integrations/yjs/react.js'
 import type { Component, Driver, Hooks } from './cases/hooks.js'
 
 interface ReactDom {

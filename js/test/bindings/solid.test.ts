@@ -2,11 +2,11 @@
 import { createRenderEffect, createRoot, createSignal } from 'solid-js'
 import { describe, expect, it } from 'vitest'
 import manifest from '../../package.json' with { type: 'json' }
-import type * as solid from '../../src/solid.js'
+import type * as solid from '../../src/bindings/solid.js'
 import { cases } from './cases/hooks.js'
 import { solidDriver } from './solid.js'
 
-const onServer = (await import('../../src/solid.js?server' as string)) as typeof solid
+const onServer = (await import('../../src/bindings/solid.js?server' as string)) as typeof solid
 
 // Shows K25.
 describe('hooks of Solid 1', () =>

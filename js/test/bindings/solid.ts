@@ -1,7 +1,7 @@
 import { createEffect } from 'solid-js'
-import * as solid from '../../src/solid.js'
-import { useLiveChat } from '../../src/ai/solid.js'
-import { useDocument } from '../../src/yjs/solid.js'
+import * as solid from '../../src/bindings/solid.js'
+import { useLiveChat } from '../../src/integrations/ai/solid.js'
+import { useDocument } from '../../src/integrations/yjs/solid.js'
 import type { Component, Driver, Hooks } from './cases/hooks.js'
 
 const hooks: Hooks = {

@@ -3,14 +3,14 @@ import { flushSync, mount, hydrate, onMount, unmount } from 'svelte'
 import { render } from 'svelte/server'
 import { fromStore, writable } from 'svelte/store'
 import { describe } from 'vitest'
-import * as svelte from '../../src/svelte.js'
-import { useLiveChat } from '../../src/ai/svelte.js'
-import { useDocument } from '../../src/yjs/svelte.js'
+import * as svelte from '../../src/bindings/svelte.js'
+import { useLiveChat } from '../../src/integrations/ai/svelte.js'
+import { useDocument } from '../../src/integrations/yjs/svelte.js'
 import { cases, type Component, type Hooks } from './cases/hooks.js'
 import Page from './page.svelte'
 
 // The same for a server.
-const onServer = (await import('../../src/svelte.js?server' as string)) as typeof svelte
+const onServer = (await import('../../src/bindings/svelte.js?server' as string)) as typeof svelte
 const { default: ServerPage } = (await import('./page.svelte?server' as string)) as { default: typeof Page }
 
 const id = writable('')

@@ -2,9 +2,9 @@
 import { describe } from 'vitest'
 import { type App, createSSRApp, createApp, h, nextTick, onMounted, proxyRefs, ref } from 'vue'
 import { renderToString } from 'vue/server-renderer'
-import * as vue from '../../src/vue.js'
-import { useLiveChat } from '../../src/ai/vue.js'
-import { useDocument } from '../../src/yjs/vue.js'
+import * as vue from '../../src/bindings/vue.js'
+import { useLiveChat } from '../../src/integrations/ai/vue.js'
+import { useDocument } from '../../src/integrations/yjs/vue.js'
 import { cases, type Component, type Hooks } from './cases/hooks.js'
 
 const hooks: Hooks = {

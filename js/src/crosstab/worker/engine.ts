@@ -1,8 +1,8 @@
 import type { Platform } from '../platform.js'
 import { sizeOf } from '../size.js'
 import type { DataBusTransport, Position, Publication, PublishOptions, TransportEvents, TransportStatus } from '../transport.js'
-import { TidewireError } from '../../error.js'
-import type { Wake } from '../../socket/wake.js'
+import { TidewireError } from '../../util/error.js'
+import type { Wake } from '../../util/platform.js'
 
 /**
  * One transport for many sessions, which are ports of tabs. It subscribes a topic at the server

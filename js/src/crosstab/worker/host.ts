@@ -1,10 +1,10 @@
 import type { Platform, WorkerPort } from '../platform.js'
 import { sizeOf } from '../size.js'
 import type { DataBusTransport } from '../transport.js'
-import { TidewireError } from '../../error.js'
+import { TidewireError } from '../../util/error.js'
 import { buffersOf } from './buffers.js'
 import { Engine, type Session } from './engine.js'
-import { fromFailure, toFailure } from './failure.js'
+import { fromFailure, toFailure } from '../failure.js'
 import { BUILD, type FromWorker, type Hello, type Item, type ToWorker, WORKER_PROTOCOL } from './messages.js'
 
 /**

@@ -1,9 +1,9 @@
 import type { PageEvent, Platform, WorkerPort } from '../platform.js'
 import type { Position, PublishOptions, TransportEvents } from '../transport.js'
-import { TidewireError } from '../../error.js'
-import type { Wake } from '../../socket/wake.js'
+import { TidewireError } from '../../util/error.js'
+import type { Wake } from '../../util/platform.js'
 import { buffersOf } from './buffers.js'
-import { fromFailure, toFailure } from './failure.js'
+import { fromFailure, toFailure } from '../failure.js'
 import { BUILD, type FromWorker, type Item, type ToWorker, WORKER_PROTOCOL } from './messages.js'
 
 /**

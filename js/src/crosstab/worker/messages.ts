@@ -1,7 +1,8 @@
 // What a page and a worker say to each other on a port. Nothing here travels further than that, and
 // a page never speaks to a worker of another version: both are in the worker's name.
+import type { Failure } from '../failure.js'
 import type { Position, Publication, PublishOptions, TransportStatus } from '../transport.js'
-import type { Wake } from '../../socket/wake.js'
+import type { Wake } from '../../util/platform.js'
 
 export const WORKER_PROTOCOL = 1
 
@@ -9,14 +10,6 @@ declare const TIDEWIRE_BUILD: string | undefined
 
 /** Of the sources of this package: a page and a worker of two builds share nothing. */
 export const BUILD = typeof TIDEWIRE_BUILD === 'string' ? TIDEWIRE_BUILD : 'source'
-
-/** An error, as it crosses a port. */
-export interface Failure {
-  readonly code: string
-  readonly cause?: string | undefined
-  readonly fix?: string | undefined
-  readonly retryAfterMs?: number | undefined
-}
 
 /** A topic that a page wants, from behind what it has. */
 export interface Wanted {

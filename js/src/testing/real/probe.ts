@@ -2,16 +2,16 @@
  * Requests on a connection of their own. Nothing that a client has cached or predicted can decide
  * them, and they do not become the client that hooks use.
  */
-import type { ClientOptions, LinkedClient } from '../../client.js'
-import { type Core, createCore } from '../../core.js'
-import { withFallback } from '../../fallback/race.js'
-import type { QueryRef } from '../../held/definitions.js'
+import type { ClientOptions, LinkedClient } from '../../client/client.js'
+import { type Core, createCore } from '../../client/core.js'
+import { withFallback } from '../../transport/race.js'
+import type { QueryRef } from '../../definitions/definitions.js'
 import { createHub } from '../../query/hub.js'
 import type { List } from '../../query/list.js'
 import { createSharedQuery } from '../../query/query.js'
-import { encodeInput } from '../../socket/json.js'
-import { createReach } from '../../write/reach.js'
-import { Deferred } from '../../write/writing.js'
+import { encodeInput } from '../../util/json.js'
+import { createReach } from '../../mutation/reach.js'
+import { Deferred } from '../../mutation/writing.js'
 
 type Run<T> = (core: Core, outcome: Deferred<T>) => void
 
@@ -23,7 +23,7 @@ async function connected<T>(options: ClientOptions, run: Run<T>, signal?: AbortS
   signal?.addEventListener('abort', abort)
   // A test server does not come back, so a failed connection is not tried again.
   core.connection.subscribe((state) => {
-    const error = core._link._connection._stopped ?? ('error' in state && state.error)
+    const error = core._context.connection._stopped ?? ('error' in state && state.error)
     if (error) outcome._reject(error)
   })
   try {
@@ -38,9 +38,10 @@ async function connected<T>(options: ClientOptions, run: Run<T>, signal?: AbortS
 /** Reads a query's rows once they include every earlier commit. */
 export function readNow(options: ClientOptions, ref: QueryRef<unknown>, signal?: AbortSignal): Promise<List> {
   const run: Run<List> = (core, outcome) => {
-    const hub = createHub(core._link)
+    const hub = createHub(core._context)
+    core._context.queries = hub
     const input = JSON.parse(encodeInput(ref.input ?? {}))
-    const query = core._shared('query', () => createSharedQuery(core._link, hub, ref.query, input, undefined))
+    const query = core._shared('query', () => createSharedQuery(core._context, hub, ref.query, input, undefined))
     // The server may have had the result already, and its change feed may be behind.
     const reach = createReach({ ...core, _hub: hub } as unknown as LinkedClient, check)
     let barrier = 0

@@ -1,6 +1,6 @@
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Client } from '../../client.js'
+import type { Client } from '../../client/client.js'
 import { createActorClient } from './actor.js'
 import type { Facts } from './explain.js'
 import { ServerProcess } from './process.js'

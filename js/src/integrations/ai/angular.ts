@@ -1,0 +1,16 @@
+/** The Angular hook of `tidewire/ai`. */
+import type { Signals } from '../../bindings/angular.js'
+import { hook } from '../../bindings/reactivity/angular.js'
+import type { MaybeGetter } from '../../bindings/signals.js'
+import type { ChatOptions, ChatSessionHook } from './chat-types.js'
+import { chatHook, FUNCTIONS, VALUES } from './hook.js'
+import type { ChatMessage } from './types.js'
+
+export type { ChatSessionHook, PagedChatHook } from './chat-types.js'
+
+/** The messages of a chat with their replies as they are written, and the user's actions. */
+export function useLiveChat<Message extends ChatMessage = ChatMessage, Row = unknown>(
+  options: MaybeGetter<ChatOptions<Row>>,
+): Signals<ChatSessionHook<Message, Row>> {
+  return hook(chatHook, VALUES, FUNCTIONS)(options)
+}

@@ -1,1 +1,0 @@
-export { onWake, type Wake } from '../platform.js'
