@@ -59,7 +59,7 @@ func TestEveryErrorCodeIsDocumented(t *testing.T) {
 	const row = "(?m)(?:^\\||,) `([A-Z_]+)`"
 	server := captures(t, row, "docs/reference/errors.md")
 	sameNames(t, captures(t, `Code = "(\w+)"`, "wire/error.go"), slices.Clone(server))
-	sameNames(t, captures(t, `(?m)^ +'([A-Z_]+)',`, "js/src/codes.ts"), append(server, captures(t, row, "docs/reference/js-client.md")...))
+	sameNames(t, captures(t, `(?m)^ +'([A-Z_]+)',`, "js/src/util/codes.ts"), append(server, captures(t, row, "docs/reference/js-client.md")...))
 }
 
 func TestEveryFindingIsDocumented(t *testing.T) {

@@ -6,7 +6,13 @@ import type { AddressInfo } from 'node:net'
 import * as ai from 'ai'
 import postgres from 'postgres'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
-import { type ChatEndpointOptions, type ChatOptions, createChat, createChatHandler, sqlStorage } from '../src/integrations/ai/index.js'
+import {
+  type ChatEndpointOptions,
+  type ChatOptions,
+  createChat,
+  createChatHandler,
+  sqlStorage,
+} from '../src/integrations/ai/index.js'
 import { createBackend, Refusal, readStream, toNodeHandler } from '../src/server/index.js'
 import type { RunningTestServer } from '../src/testing/node.js'
 import { LONG } from '../test/settings.js'

@@ -1,7 +1,7 @@
 import postgres from 'postgres'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { readRow } from '../src/integrations/ai/rows.js'
 import { type ChatRow, type SqlStorageOptions, sqlStorage } from '../src/integrations/ai/index.js'
+import { readRow } from '../src/integrations/ai/rows.js'
 import { startPostgres } from './postgres.js'
 import { servePrinted } from './printed.js'
 

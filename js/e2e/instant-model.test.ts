@@ -1,5 +1,5 @@
 // Compares the first state of random queries with the database.
-import type { Local } from '../src/local/types.js'
+
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,8 +8,9 @@ import { WebSocket } from 'ws'
 import type { LinkedClient } from '../src/client/client.js'
 import type { AnyRow, MutationRef, QueryRef, QueryState } from '../src/index.js'
 import { local } from '../src/local/index.js'
-import { queriesOf } from '../src/query/query.js'
+import type { Local } from '../src/local/types.js'
 import type { ReachedFrame } from '../src/protocol/frames.js'
+import { queriesOf } from '../src/query/query.js'
 import { type RunningTestServer, startTestServer } from '../src/testing/node.js'
 import { generator } from '../test/random.js'
 import { matrix, sized, testSeed } from '../test/settings.js'
@@ -173,7 +174,10 @@ class Tab {
   /** The issues that any state or record shows. */
   shown(): unknown[] {
     const rows = queriesOf(this.client).flatMap((query) => query.getSnapshot().rows.map(({ id }) => id))
-    return [...rows, ...ids.filter((id) => (this.client._context.plugin as Local | undefined)?._store._get('issue', id))]
+    return [
+      ...rows,
+      ...ids.filter((id) => (this.client._context.plugin as Local | undefined)?._store._get('issue', id)),
+    ]
   }
 }
 

@@ -11,9 +11,9 @@ import {
   type QueryRef,
 } from '../src/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
-import type { RunningTestServer } from '../src/testing/node.js'
 import { register } from '../src/mutation/registry.js'
 import type { MutationOptions } from '../src/mutation/types.js'
+import type { RunningTestServer } from '../src/testing/node.js'
 import { startGeneratedApp } from './generated-app.js'
 import { startPostgres } from './postgres.js'
 

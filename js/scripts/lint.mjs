@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
 // The list only shrinks: lower this number when a file leaves it.
-const EXEMPT_COUNT = 323
+const EXEMPT_COUNT = 321
 
 process.chdir(fileURLToPath(new URL('../..', import.meta.url)))
 const exempt = readFileSync('js/lint-exempt.txt', 'utf8').trim().split('\n')

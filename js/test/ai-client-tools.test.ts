@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { defineQuery } from '../src/index.js'
 import { createChat } from '../src/integrations/ai/chat.js'
 import { replyIdOf } from '../src/integrations/ai/rows.js'
-import { defineQuery } from '../src/index.js'
 import { createTestClient } from '../src/testing/index.js'
 
 const query = defineQuery('chatMessages')({})

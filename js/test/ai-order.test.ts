@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { inOrder } from '../src/integrations/ai/order.js'
 import { createChatHandler, type StoredChatRow } from '../src/integrations/ai/index.js'
+import { inOrder } from '../src/integrations/ai/order.js'
 
 const turn = (id: string, position: number, more = {}) => ({ id, position, message: '{}', ...more })
 const timed = (id: string, position: number, created_at: unknown) => turn(id, position, { body: null, created_at })

@@ -3,8 +3,8 @@ import { act, createElement } from 'react'
 import { createRoot } from 'react-dom/client'
 import { renderToString } from 'react-dom/server'
 import { expect, it, onTestFinished } from 'vitest'
-import { useLiveChat } from '../src/integrations/ai/react.js'
 import { defineQuery, type InitialRows } from '../src/index.js'
+import { useLiveChat } from '../src/integrations/ai/react.js'
 import { createTestClient } from '../src/testing/index.js'
 
 Object.assign(globalThis, { IS_REACT_ACT_ENVIRONMENT: true })

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { HttpSocket } from '../src/transport/http-socket.js'
-import { Slot } from '../src/transport/slot.js'
 import { type ClientOptions, createClient } from '../src/index.js'
 import { openDocument } from '../src/integrations/yjs/index.js'
+import { HttpSocket } from '../src/transport/http-socket.js'
+import { Slot } from '../src/transport/slot.js'
 import { type FakeSocket, settle, World } from './fake.js'
 
 const WELCOME = JSON.stringify({

@@ -4,9 +4,9 @@ import type { AnyRow, QueryRef } from '../src/index.js'
 import { conjunctsOf } from '../src/local/conjuncts.js'
 import { guessOrder } from '../src/local/guess.js'
 import { bind, borrow } from '../src/local/template.js'
+import type { Shape } from '../src/protocol/frames.js'
 import type { SharedQuery } from '../src/query/query.js'
 import { spellInput } from '../src/query/spelling.js'
-import type { Shape } from '../src/protocol/frames.js'
 
 type Template = NonNullable<QueryRef['template']>
 

@@ -3,8 +3,8 @@ import { addCard, board, type CardRecord } from '../../internal/cli/testdata/typ
 import * as local from '../../internal/cli/testdata/types-local.gen.js'
 import type { Client, RecordRef } from '../src/index.js'
 import { guessMatch } from '../src/local/guess.js'
-import type { Shape } from '../src/protocol/frames.js'
 import { temporary } from '../src/mutation/keys.js'
+import type { Shape } from '../src/protocol/frames.js'
 
 // Checked by the compiler, never called.
 expectTypeOf(async (client: Client) => {

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, expect, expectTypeOf, it, vi } from 'vitest'
 import * as gen from '../../internal/cli/testdata/types-local.gen.js'
-import { type Client, defineEntity } from '../src/index.js'
 import { useStream } from '../src/bindings/react.js'
-import type { Backend } from '../src/server/index.js'
 import * as vue from '../src/bindings/vue.js'
+import { type Client, defineEntity } from '../src/index.js'
+import type { Backend } from '../src/server/index.js'
 import { count, editLine, Shop, track } from './shop.js'
 
 declare module '../../internal/cli/testdata/types-local.gen.js' {

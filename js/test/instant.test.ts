@@ -1,9 +1,9 @@
 import { createCollection } from '@tanstack/db'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { defineMutation, defineQuery, paginate, type QueryRef } from '../src/index.js'
+import { tidewireCollectionOptions } from '../src/integrations/tanstack-db/index.js'
 import { type LocalOptions, local } from '../src/local/index.js'
 import type { Shape } from '../src/protocol/frames.js'
-import { tidewireCollectionOptions } from '../src/integrations/tanstack-db/index.js'
 import { Device, editIssue, endFakeTimers, type Filter, type Issue, issue, shapeOf } from './device.js'
 
 beforeEach(() => void vi.useFakeTimers())

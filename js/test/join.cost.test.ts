@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { type Listed, type Prediction, Store } from '../src/local/store.js'
-import { fromSnapshot } from '../src/query/list.js'
 import type { Shape, WireRow } from '../src/protocol/frames.js'
+import { fromSnapshot } from '../src/query/list.js'
 
 // Work is counted in keys that are encoded and rows that are compared.
 const work = vi.hoisted(() => ({ count: 0 }))

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { type Listed, Store } from '../src/local/store.js'
-import { fromSnapshot } from '../src/query/list.js'
-import type { RelatedShape, Shape, WireRow } from '../src/protocol/frames.js'
-import { temporary } from '../src/mutation/keys.js'
 import type { Tx } from '../src/definitions/tx.js'
+import { type Listed, Store } from '../src/local/store.js'
+import { temporary } from '../src/mutation/keys.js'
+import type { RelatedShape, Shape, WireRow } from '../src/protocol/frames.js'
+import { fromSnapshot } from '../src/query/list.js'
 
 const key = ['id']
 const order = {

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { canonical, checksum } from '../src/util/checksum.js'
-import { edited, reuse } from '../src/query/edit.js'
 import type { WireChange } from '../src/protocol/frames.js'
+import { edited, reuse } from '../src/query/edit.js'
+import { canonical, checksum } from '../src/util/checksum.js'
 import { settle, World } from './fake.js'
 import { partsOf, sumOf } from './table.js'
 

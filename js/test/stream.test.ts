@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { chatTransport } from '../src/integrations/ai/index.js'
 import type { ClientWithStreams } from '../src/client/client.js'
+import { chatTransport } from '../src/integrations/ai/index.js'
 import { createStream } from '../src/server/index.js'
 import { settle, World } from './fake.js'
 

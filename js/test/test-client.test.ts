@@ -2,8 +2,8 @@
 import { act, createElement } from 'react'
 import { createRoot } from 'react-dom/client'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { defineMutation, defineQuery, type QueryRef, TidewireError } from '../src/index.js'
 import { useLiveQuery, useOutbox, usePresence, useStream } from '../src/bindings/react.js'
+import { defineMutation, defineQuery, type QueryRef, TidewireError } from '../src/index.js'
 import { createTestClient } from '../src/testing/index.js'
 
 Object.assign(globalThis, { IS_REACT_ACT_ENVIRONMENT: true })

@@ -1,9 +1,10 @@
 /** Shapes and results for tests of what an optimistic write changes. */
+
+import type { Tx } from '../src/definitions/tx.js'
 import { type Listed, type Prediction, Store } from '../src/local/store.js'
 import type { Order, Predicate, PredicateNode } from '../src/match/index.js'
-import { fromSnapshot } from '../src/query/list.js'
 import type { RelatedShape, Shape, WireRow } from '../src/protocol/frames.js'
-import type { Tx } from '../src/definitions/tx.js'
+import { fromSnapshot } from '../src/query/list.js'
 
 const engine = 'postgresql'
 const key = ['id']

@@ -7,10 +7,10 @@
  * the code that it checks.
  */
 import { expect, it } from 'vitest'
-import { Store } from '../src/local/store.js'
-import type { Shape, WireRow } from '../src/protocol/frames.js'
-import { temporary } from '../src/mutation/keys.js'
 import type { Tx } from '../src/definitions/tx.js'
+import { Store } from '../src/local/store.js'
+import { temporary } from '../src/mutation/keys.js'
+import type { Shape, WireRow } from '../src/protocol/frames.js'
 import { generator } from './random.js'
 import { sized, testSeed } from './settings.js'
 import * as fixture from './touch.fixture.js'

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import type { PredicateNode } from '../src/match/index.js'
-import type { WireRow } from '../src/protocol/frames.js'
-import { temporary } from '../src/mutation/keys.js'
 import type { Tx } from '../src/definitions/tx.js'
+import type { PredicateNode } from '../src/match/index.js'
+import { temporary } from '../src/mutation/keys.js'
+import type { WireRow } from '../src/protocol/frames.js'
 import { all, equals, expression, many, one, orderBy, queryOf, shapeOf, shown, subquery } from './touch.fixture.js'
 
 const ids = (rows: unknown) => (rows as WireRow[]).map(({ id }) => id)

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { isSupplied, reverse, valuesOf } from '../src/mutation/declared.js'
 import type { Tx } from '../src/definitions/tx.js'
+import { isSupplied, reverse, valuesOf } from '../src/mutation/declared.js'
 
 const tx = { now: '1970-01-01T00:00:07.000Z' } as Tx
 

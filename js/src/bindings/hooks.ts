@@ -2,7 +2,7 @@
  * What hooks do, in every framework. A binding makes one of these for each hook of a component, and
  * follows the view that it gives.
  */
-import type { Local } from '../local/types.js'
+import type { Local, OutboxView, RecordState } from '../local/types.js'
 import type { ChannelEvents, MessageOptions } from '../channel/channel.js'
 import { EMPTY, type Messages, type MessagesOptions, type MessagesState } from '../channel/messages.js'
 import type { PresenceHandle, RosterState } from '../channel/presence.js'
@@ -12,7 +12,6 @@ import type { ChannelRef, QueryRef } from '../definitions/definitions.js'
 import type { Standing } from '../subscription/lifecycle.js'
 import { belongsTo, firstRows } from '../definitions/initial.js'
 import { createStore } from '../util/observable.js'
-import type { OutboxView, RecordState } from '../local/types.js'
 import type { RecordRef } from '../definitions/tx.js'
 import type { Writing } from '../mutation/define.js'
 import type { MutationRef } from '../mutation/types.js'

@@ -1,9 +1,9 @@
-import type { ClientOption, Hook, Off, View } from './hooks.js'
 import { theClient } from '../client/client.js'
 import { belongsTo } from '../definitions/initial.js'
-import { createStore } from '../util/observable.js'
 import { NO_STREAM, sharedStream, stateOf } from '../stream/stream.js'
 import type { InitialStream, StreamState } from '../stream/types.js'
+import { createStore } from '../util/observable.js'
+import type { ClientOption, Hook, Off, View } from './hooks.js'
 
 /** Options of `useStream`. */
 export interface StreamHookOptions<Value = unknown> extends ClientOption {

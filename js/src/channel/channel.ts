@@ -1,5 +1,5 @@
-import type { ChannelContext } from './publisher.js'
-import type { Message } from './messages.js'
+import type { ChannelContext, Published, PublishOptions } from './publisher.js'
+import { createMessages, type Message, type Messages, type MessagesOptions } from './messages.js'
 import { TidewireError } from '../util/error.js'
 import { defined } from '../util/defined.js'
 import { type ChannelTypes, isName, type TypeOf } from '../definitions/definitions.js'
@@ -8,9 +8,7 @@ import { createHold, type Standing } from '../subscription/lifecycle.js'
 import { createListeners, createStore, disposer, type ListenOptions, type Observable, report, type Store } from '../util/observable.js'
 import type { Position, ServerFrame, SubscribedFrame } from '../protocol/frames.js'
 import { createTimer } from '../util/timer.js'
-import { createMessages, type Messages, type MessagesOptions } from './messages.js'
 import { createPresence, JOIN, MESSAGES, type Mode, OBSERVE, type Presence, type RosterHandle, type RosterState } from './presence.js'
-import type { Published, PublishOptions } from './publisher.js'
 
 /**
  * This connection was too slow: so many messages of the channel were dropped for it, where the

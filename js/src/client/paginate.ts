@@ -1,9 +1,9 @@
-import type { Client, LinkedClient, QueryOptions } from './client.js'
-import type { TidewireError } from '../util/error.js'
 import type { AnyRow, QueryRef } from '../definitions/definitions.js'
-import { createStore, type Observable } from '../util/observable.js'
 import type { SharedQuery } from '../query/query.js'
 import type { QueryState } from '../query/state.js'
+import type { TidewireError } from '../util/error.js'
+import { createStore, type Observable } from '../util/observable.js'
+import type { Client, LinkedClient, QueryOptions } from './client.js'
 import { cursorAt, cursorOf, type Position, positionOf, samePlace, sizeBelow, sizeOf, step, viewOf } from './window.js'
 
 /** The moves of a paginated query's window. A jump replaces a window that is still loading. */

@@ -1,6 +1,5 @@
-import type { TransportOptions } from '../transport/types.js'
+import type { TransportOptions, WebSocketLike } from '../transport/types.js'
 import type { Connection, ConnectionOptions } from '../connection/connection.js'
-import type { WebSocketLike } from '../transport/types.js'
 
 interface Told {
   readonly user: string | undefined

@@ -1,6 +1,5 @@
-import type { TransportName } from '../protocol/frames.js'
+import type { Limits, TransportName } from '../protocol/frames.js'
 import type { TidewireError } from '../util/error.js'
-import type { Limits } from '../protocol/frames.js'
 
 /** Where the connection is, and who the user is. */
 export interface ConnectionState {

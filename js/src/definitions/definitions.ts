@@ -1,8 +1,7 @@
-import type { SnapshotFrame } from '../protocol/frames.js'
+import type { Shape, SnapshotFrame } from '../protocol/frames.js'
 import type { RecordId, RecordRef } from './tx.js'
 import type { ColumnType, Order } from '../match/index.js'
 import { withoutEmptyFields } from './empty-fields.js'
-import type { Shape } from '../protocol/frames.js'
 import { definedEntities, inDevelopment } from '../util/development.js'
 
 /** What a channel carries. A member left out is `unknown`. */

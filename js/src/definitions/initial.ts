@@ -1,5 +1,4 @@
-import type { InitialRows } from './definitions.js'
-import type { AnyRow, QueryRef } from './definitions.js'
+import type { AnyRow, InitialRows, QueryRef } from './definitions.js'
 import { pageWide } from '../util/page.js'
 
 const people = /* @__PURE__ */ pageWide('people', () => new WeakMap<object, object>())

@@ -1,12 +1,13 @@
 /** Says why `instant` has not answered a query. Only the devtools import this file. */
+
+import type { Columns } from '../definitions/tx.js'
 import { choicesOf, filtered, sorted } from '../local/choices.js'
 import { conjunctsOf, fixedKeys } from '../local/conjuncts.js'
 import { type Obstacle, prove } from '../local/selection.js'
 import type { Store } from '../local/store.js'
 import { bind } from '../local/template.js'
-import type { SharedQuery } from '../query/query.js'
 import type { Shape } from '../protocol/frames.js'
-import type { Columns } from '../definitions/tx.js'
+import type { SharedQuery } from '../query/query.js'
 
 const OBSTACLES: Readonly<Record<Obstacle, string>> = {
   rules: 'has access rules of its own',

@@ -1,6 +1,6 @@
-import { createTimer } from '../util/timer.js'
-import { keep, nameOf, parseName } from '../mutation/keys.js'
 import type { Columns, RecordId } from '../definitions/tx.js'
+import { keep, nameOf, parseName } from '../mutation/keys.js'
+import { createTimer } from '../util/timer.js'
 import { type LevelIndex, nameIn } from './level-index.js'
 import type { Shown } from './record-set.js'
 import { isEmptied, isLive, type Listed, type Results } from './results.js'

@@ -6,14 +6,14 @@
  * decide: `some`, `none`, and a comparison under a collation that the page does not know.
  */
 import type { QueryRef } from '../definitions/definitions.js'
+import type { Columns } from '../definitions/tx.js'
 import type { ColumnType, Order, OrderKey, PredicateNode } from '../match/index.js'
 import { timeOf } from '../match/time.js'
 import { valueOf as parseValue } from '../match/value.js'
-import { canonical } from '../util/checksum.js'
-import { isObject } from '../query/spelling.js'
-import type { Shape } from '../protocol/frames.js'
 import { isTemporary } from '../mutation/temporary.js'
-import type { Columns } from '../definitions/tx.js'
+import type { Shape } from '../protocol/frames.js'
+import { isObject } from '../query/spelling.js'
+import { canonical } from '../util/checksum.js'
 import { readsOf } from './conditions.js'
 
 type Template = QueryRef['template']

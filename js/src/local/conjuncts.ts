@@ -1,10 +1,11 @@
 /** Splits a condition at AND, with its parameters bound, so that two conditions can be compared. */
-import { match, type Predicate, type PredicateNode, type PredicateValue } from '../match/index.js'
-import { canonical } from '../util/checksum.js'
-import { asSet } from '../query/spelling.js'
-import type { Shape } from '../protocol/frames.js'
-import { isTemporary } from '../mutation/temporary.js'
+
 import type { Columns, RecordId } from '../definitions/tx.js'
+import { match, type Predicate, type PredicateNode, type PredicateValue } from '../match/index.js'
+import { isTemporary } from '../mutation/temporary.js'
+import type { Shape } from '../protocol/frames.js'
+import { asSet } from '../query/spelling.js'
+import { canonical } from '../util/checksum.js'
 import { leavesOf } from './conditions.js'
 import { guessMatch } from './guess.js'
 import { cached } from './record-set.js'

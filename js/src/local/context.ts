@@ -1,5 +1,5 @@
-import type { CountedRows, WireRow } from '../protocol/frames.js'
 import type { Columns, RecordId } from '../definitions/tx.js'
+import type { CountedRows, WireRow } from '../protocol/frames.js'
 import type { Level } from './level-index.js'
 import type { RecordSet, Shown } from './record-set.js'
 

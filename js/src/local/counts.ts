@@ -8,12 +8,13 @@
  * For example, a new comment on a count of 5 shows 6. A patch to 6 allows 6 and 7, so 6 stays. A
  * patch to 9 allows 9 and 10, and shows 9.
  */
+
+import type { Columns, RecordId } from '../definitions/tx.js'
 import { match } from '../match/index.js'
-import { canonical } from '../util/checksum.js'
-import type { CountedRows, Totals, WireRow } from '../protocol/frames.js'
 import { pick } from '../mutation/conflict.js'
 import { renamed } from '../mutation/keys.js'
-import type { Columns, RecordId } from '../definitions/tx.js'
+import type { CountedRows, Totals, WireRow } from '../protocol/frames.js'
+import { canonical } from '../util/checksum.js'
 import { leavesOf } from './conditions.js'
 import type { Parent } from './context.js'
 import { filterOf } from './membership.js'

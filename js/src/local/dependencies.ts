@@ -1,6 +1,6 @@
-import { TidewireError } from '../util/error.js'
-import type { SharedQuery } from '../query/query.js'
 import { isTemporary, keep, parseName, renamed, temporaries } from '../mutation/keys.js'
+import type { SharedQuery } from '../query/query.js'
+import { TidewireError } from '../util/error.js'
 import type { Store } from './store.js'
 import type { Update } from './types.js'
 import type { Write } from './write.js'

@@ -1,6 +1,6 @@
+import type { RowsFrame, Shape } from '../protocol/frames.js'
 import { CORRECTED } from '../query/list.js'
 import type { SharedQuery } from '../query/query.js'
-import type { RowsFrame, Shape } from '../protocol/frames.js'
 import type { Arrivals } from './arrivals.js'
 import { entitiesOf } from './conditions.js'
 import type { Lookups } from './lookups.js'

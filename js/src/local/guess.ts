@@ -1,4 +1,6 @@
 /** Best guesses where only the database can decide whether a row matches, or where it sorts. */
+
+import type { Columns } from '../definitions/tx.js'
 import {
   compareRows,
   match,
@@ -10,7 +12,6 @@ import {
 } from '../match/index.js'
 import { instantOrder } from '../match/time.js'
 import { isTemporary } from '../mutation/temporary.js'
-import type { Columns } from '../definitions/tx.js'
 import { searchFor } from './words.js'
 
 /** Returns a text in lower case. SQLite and the C collation know only the case of ASCII letters. */

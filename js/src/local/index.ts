@@ -19,9 +19,8 @@
  * It is sent when there is a connection, in the order of the user's actions, and done once. One
  * that is refused goes to the failed list, and does not hold up the next.
  */
-import { type Client, theClient } from '../client/client.js'
+import { type Client, type LocalOption, theClient } from '../client/client.js'
 import type { Observable } from '../util/observable.js'
-import type { LocalOption } from '../client/client.js'
 import { keyOf, newId, temporary } from '../mutation/keys.js'
 import { createLocal } from './local.js'
 import { createOutbox } from './outbox.js'

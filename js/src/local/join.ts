@@ -1,8 +1,9 @@
 /** Shows optimistic updates in the included rows and the counts of a result. */
-import { idOf, rowsIn } from '../query/included.js'
-import type { RelatedShape, WireRow } from '../protocol/frames.js'
-import { firstKeys, isTemporary } from '../mutation/keys.js'
+
 import type { Columns } from '../definitions/tx.js'
+import { firstKeys, isTemporary } from '../mutation/keys.js'
+import type { RelatedShape, WireRow } from '../protocol/frames.js'
+import { idOf, rowsIn } from '../query/included.js'
 import type { Context, Parent } from './context.js'
 import { type Level, nameIn } from './level-index.js'
 import { asPending, isPending } from './pending-rows.js'

@@ -1,6 +1,6 @@
 import type { LinkedClient } from '../client/client.js'
-import type { SharedQuery } from '../query/query.js'
 import type { ServerFrame } from '../protocol/frames.js'
+import type { SharedQuery } from '../query/query.js'
 import { createTimer } from '../util/timer.js'
 import type { Store } from './store.js'
 import type { InstantOptions } from './types.js'

@@ -1,7 +1,7 @@
-import { idOf, rowsIn } from '../query/included.js'
-import type { Shape, WireRow } from '../protocol/frames.js'
-import { nameOf } from '../mutation/keys.js'
 import type { RecordId } from '../definitions/tx.js'
+import { nameOf } from '../mutation/keys.js'
+import type { Shape, WireRow } from '../protocol/frames.js'
+import { idOf, rowsIn } from '../query/included.js'
 import { cached, joinKey } from './record-set.js'
 
 /** The rows of a result, or those of one of its includes at any depth. */

@@ -1,7 +1,8 @@
 /** Predicts which rows a junction table links to a parent. */
-import { idOf, rowsIn } from '../query/included.js'
-import type { RelatedShape, Shape, WireRow } from '../protocol/frames.js'
+
 import { isTemporary } from '../mutation/temporary.js'
+import type { RelatedShape, Shape, WireRow } from '../protocol/frames.js'
+import { idOf, rowsIn } from '../query/included.js'
 import type { Context } from './context.js'
 import { cached, hasWritten, keyedRow, RecordSet, type Shown } from './record-set.js'
 

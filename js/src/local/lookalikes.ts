@@ -2,8 +2,9 @@
  * Recognizes the row of a sent insert in a page that did not see it arrive, as after a reload. The
  * write lists the rows that had the same values before it was sent, so any other is its own.
  */
-import { isTemporary, nameOf } from '../mutation/keys.js'
+
 import type { Columns } from '../definitions/tx.js'
+import { isTemporary, nameOf } from '../mutation/keys.js'
 import { resembles, rowsLike, type Unnamed } from './arrivals.js'
 import { textsOf } from './new-rows.js'
 import type { Shown, Store, Touch } from './store.js'

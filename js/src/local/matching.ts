@@ -1,6 +1,6 @@
+import type { Columns, RecordId } from '../definitions/tx.js'
 import { match, type Predicate } from '../match/index.js'
 import { parseName } from '../mutation/keys.js'
-import type { Columns, RecordId } from '../definitions/tx.js'
 import type { Results } from './results.js'
 import type { StoreTx } from './store.js'
 

@@ -6,9 +6,10 @@
  * database can evaluate it, a row that is there stays, and another enters only if it is new or the
  * write has changed what kept it out.
  */
+
+import type { Columns } from '../definitions/tx.js'
 import { match, type Predicate, type PredicateNode } from '../match/index.js'
 import type { RelatedShape, Shape } from '../protocol/frames.js'
-import type { Columns } from '../definitions/tx.js'
 import { leavesOf, mapLeaves, readsOf } from './conditions.js'
 import type { Context } from './context.js'
 import { guessMatch, guessOrder } from './guess.js'

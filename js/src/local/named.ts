@@ -1,7 +1,7 @@
+import type { Columns, RecordId, RecordRef } from '../definitions/tx.js'
 import { nameOf, parseName } from '../mutation/keys.js'
 import type { AnsweredRecord } from '../mutation/request.js'
 import { isTemporary, TEMPORARY } from '../mutation/temporary.js'
-import type { Columns, RecordId, RecordRef } from '../definitions/tx.js'
 import type { Write } from './write.js'
 
 /** Which records a write has made that had temporary or proposed keys, by these. */

@@ -1,5 +1,5 @@
-import { parseName } from '../mutation/keys.js'
 import type { Columns } from '../definitions/tx.js'
+import { parseName } from '../mutation/keys.js'
 import type { Prediction, Store } from './store.js'
 import type { Update } from './types.js'
 

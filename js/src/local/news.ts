@@ -2,11 +2,12 @@
  * What a live result says about records, and how that corrects a result which no longer follows the
  * server. The same functions correct results in memory and on the device.
  */
-import { match } from '../match/index.js'
-import { canonical } from '../util/checksum.js'
-import { rowsIn } from '../query/included.js'
-import type { RelatedShape, Shape, WireRow } from '../protocol/frames.js'
+
 import type { Columns } from '../definitions/tx.js'
+import { match } from '../match/index.js'
+import type { RelatedShape, Shape, WireRow } from '../protocol/frames.js'
+import { rowsIn } from '../query/included.js'
+import { canonical } from '../util/checksum.js'
 import { guessOrder } from './guess.js'
 import { differenceOf, type Level, nameIn } from './level-index.js'
 import { same, sameRows } from './record-set.js'

@@ -5,8 +5,9 @@
  * Those of `sql` and `group` are computed. The client cannot compute them again, so it drops the
  * whole result when it learns that something which the result reads has changed.
  */
-import type { Origin, Shape, WireRow } from '../protocol/frames.js'
+
 import { nameOfKey } from '../mutation/keys.js'
+import type { Origin, Shape, WireRow } from '../protocol/frames.js'
 import { nameIn } from './level-index.js'
 import type { News } from './news.js'
 import { same } from './record-set.js'

@@ -1,17 +1,17 @@
 import type { LinkedClient } from '../client/client.js'
-import { orm } from '../mutation/orm-hooks.js'
-import { queriesOf } from '../query/query.js'
-import { createTimer } from '../util/timer.js'
+import type { Columns, RecordRef, Tx } from '../definitions/tx.js'
 import { withBigints } from '../mutation/bigints.js'
 import { pick, withConflicts } from '../mutation/conflict.js'
 import { predict } from '../mutation/declared.js'
 import { normalize } from '../mutation/input.js'
 import { nameOf, renamed } from '../mutation/keys.js'
+import { orm } from '../mutation/orm-hooks.js'
 import { createReach, type Reach } from '../mutation/reach.js'
 import type { Answer, AnsweredRecord } from '../mutation/request.js'
 import { TEMPORARY } from '../mutation/temporary.js'
-import type { Columns, RecordRef, Tx } from '../definitions/tx.js'
 import type { AnyOptions } from '../mutation/types.js'
+import { queriesOf } from '../query/query.js'
+import { createTimer } from '../util/timer.js'
 import type { Unnamed } from './arrivals.js'
 import type { Definitions } from './definitions.js'
 import { lookalikesOf, unnamedRecords } from './lookalikes.js'
@@ -115,7 +115,8 @@ export class Overlay {
   _beforeSending(write: Write): Write {
     const update = this._updates.get(write.key)
     const sums = update?._steps?._sums
-    const isFindable = this.#client._context.connection._lookup && write.creates?.some((name) => name.includes(TEMPORARY))
+    const isFindable =
+      this.#client._context.connection._lookup && write.creates?.some((name) => name.includes(TEMPORARY))
     return {
       ...write,
       ...(isFindable && { findable: true }),

@@ -1,6 +1,6 @@
 import { orm } from '../mutation/orm-hooks.js'
-import { pageWide } from '../util/page.js'
 import type { WireRow } from '../protocol/frames.js'
+import { pageWide } from '../util/page.js'
 import { cached } from './record-set.js'
 
 // The mark is kept outside the rows, so that it never reaches JSON or the input of a write.

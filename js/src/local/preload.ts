@@ -7,10 +7,10 @@
  */
 import { type Client, type LinkedClient, theClient } from '../client/client.js'
 import type { QueryRef } from '../definitions/definitions.js'
-import type { Unsubscribe } from '../util/dispose.js'
-import { canonical } from '../util/checksum.js'
-import { queriesOf, type SharedQuery } from '../query/query.js'
 import type { Columns } from '../definitions/tx.js'
+import { queriesOf, type SharedQuery } from '../query/query.js'
+import { canonical } from '../util/checksum.js'
+import type { Unsubscribe } from '../util/dispose.js'
 import { limitOf } from './template.js'
 
 /** A query stays here after its preload has stopped, because views may still share it. */

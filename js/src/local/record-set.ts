@@ -1,5 +1,5 @@
-import { canonical } from '../util/checksum.js'
 import type { Columns, RecordId } from '../definitions/tx.js'
+import { canonical } from '../util/checksum.js'
 
 /** A record with its shown columns; null if there is none. */
 export interface Shown {

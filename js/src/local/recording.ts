@@ -1,5 +1,5 @@
-import { renamed, withTemporaries } from '../mutation/keys.js'
 import type { RecordId, Tx } from '../definitions/tx.js'
+import { renamed, withTemporaries } from '../mutation/keys.js'
 
 type Change = readonly [method: 'insert' | 'update' | 'delete', ...args: unknown[]]
 

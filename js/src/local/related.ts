@@ -1,8 +1,9 @@
 /** Predicts which rows one parent includes. */
-import { idOf } from '../query/included.js'
-import type { RelatedShape, WireRow } from '../protocol/frames.js'
-import { nameOf } from '../mutation/keys.js'
+
 import type { Columns, RecordId } from '../definitions/tx.js'
+import { nameOf } from '../mutation/keys.js'
+import type { RelatedShape, WireRow } from '../protocol/frames.js'
+import { idOf } from '../query/included.js'
 import { readsOf } from './conditions.js'
 import type { Context, Parent } from './context.js'
 import { guessOrder, search } from './guess.js'

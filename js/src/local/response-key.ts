@@ -6,10 +6,10 @@
  * no row had it before the write was sent, and the rest of the response describes the new row.
  */
 import type { LinkedClient } from '../client/client.js'
-import { orm } from '../mutation/orm-hooks.js'
-import { queriesOf } from '../query/query.js'
-import { isTemporary } from '../mutation/temporary.js'
 import type { Columns } from '../definitions/tx.js'
+import { orm } from '../mutation/orm-hooks.js'
+import { isTemporary } from '../mutation/temporary.js'
+import { queriesOf } from '../query/query.js'
 import { levelsOf } from './conditions.js'
 import type { Store } from './store.js'
 import type { Update } from './types.js'

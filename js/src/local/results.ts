@@ -1,5 +1,5 @@
-import { CORRECTED, type List, WITHDRAWN } from '../query/list.js'
 import type { Origin, Shape, WireRow } from '../protocol/frames.js'
+import { CORRECTED, type List, WITHDRAWN } from '../query/list.js'
 import { entitiesOf } from './conditions.js'
 import { indexesFor, type LevelIndex } from './level-index.js'
 import { cached, same } from './record-set.js'

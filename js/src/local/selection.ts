@@ -1,9 +1,10 @@
 /** Selects the rows of a query from the results of other queries. */
+
+import type { Columns, RecordId } from '../definitions/tx.js'
+import { nameOf } from '../mutation/keys.js'
+import type { Shape } from '../protocol/frames.js'
 import { CORRECTED } from '../query/list.js'
 import type { SharedQuery } from '../query/query.js'
-import type { Shape } from '../protocol/frames.js'
-import { nameOf } from '../mutation/keys.js'
-import type { Columns, RecordId } from '../definitions/tx.js'
 import { type Conjunct, conjunctsOf, contains, fixedKeys, remaining } from './conjuncts.js'
 import { type Comparison, guessOrder } from './guess.js'
 import { nameIn } from './level-index.js'

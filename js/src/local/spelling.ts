@@ -1,6 +1,7 @@
 /** Compares values that the database may spell in another way than the page. */
-import { timeOf } from '../match/time.js'
+
 import type { Columns } from '../definitions/tx.js'
+import { timeOf } from '../match/time.js'
 
 /** A text that is equal for equal values, however a time with a zone is spelled. */
 export function comparable(value: unknown): string {

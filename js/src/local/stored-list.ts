@@ -1,8 +1,9 @@
 /** A query result as the device stores it. */
-import { rowsIn } from '../query/included.js'
-import { CORRECTED } from '../query/list.js'
+
 import type { InitialRows } from '../definitions/definitions.js'
 import type { Origin, Shape, WireRow } from '../protocol/frames.js'
+import { rowsIn } from '../query/included.js'
+import { CORRECTED } from '../query/list.js'
 import { type Level, nameIn } from './level-index.js'
 import { corrected, type News, relatedOf } from './news.js'
 import { dependenciesOf, isOutdated, recordShapeOf } from './origins.js'

@@ -1,7 +1,8 @@
 /** Predicts `IN (SELECT …)` and `EXISTS` from the writes that the page has made. */
+
+import type { Columns } from '../definitions/tx.js'
 import { type InnerRows, match, type PredicateNode } from '../match/index.js'
 import { isTemporary } from '../mutation/temporary.js'
-import type { Columns } from '../definitions/tx.js'
 import { leavesOf } from './conditions.js'
 import type { Context } from './context.js'
 import type { Level } from './level-index.js'

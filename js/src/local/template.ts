@@ -1,8 +1,9 @@
 /** Works out the shape of a query that the server has not answered. */
-import type { Predicate } from '../match/index.js'
-import type { SharedQuery } from '../query/query.js'
-import type { Shape } from '../protocol/frames.js'
+
 import type { Columns } from '../definitions/tx.js'
+import type { Predicate } from '../match/index.js'
+import type { Shape } from '../protocol/frames.js'
+import type { SharedQuery } from '../query/query.js'
 import { choicesOf, FILTER_PARAM, filtered, sorted } from './choices.js'
 import { leavesOf, mapLeaves, readsOf } from './conditions.js'
 import { same } from './record-set.js'

@@ -1,7 +1,8 @@
 /** Applies the writes to the `count(*)` values of a query with `values`. */
-import type { Totals, WireRow } from '../protocol/frames.js'
-import { pick } from '../mutation/conflict.js'
+
 import type { Columns } from '../definitions/tx.js'
+import { pick } from '../mutation/conflict.js'
+import type { Totals, WireRow } from '../protocol/frames.js'
 import { guessOrder, search } from './guess.js'
 import { equal } from './record-set.js'
 

@@ -1,6 +1,6 @@
+import type { Columns, RecordId } from '../definitions/tx.js'
 import { timeOf } from '../match/time.js'
 import { parseName } from '../mutation/keys.js'
-import type { Columns, RecordId } from '../definitions/tx.js'
 import { joinKey } from './record-set.js'
 import type { Results } from './results.js'
 import { comparable } from './spelling.js'

@@ -1,6 +1,6 @@
-import type { CountedRows, RelatedShape, Shape, WireRow } from '../protocol/frames.js'
-import { isTemporary, nameOf, parseName } from '../mutation/keys.js'
 import type { Columns, RecordId } from '../definitions/tx.js'
+import { isTemporary, nameOf, parseName } from '../mutation/keys.js'
+import type { CountedRows, RelatedShape, Shape, WireRow } from '../protocol/frames.js'
 import { entitiesOf, levelsOf, readsOf } from './conditions.js'
 import type { Context, Counter, Parent } from './context.js'
 import type { Level } from './level-index.js'

@@ -1,6 +1,7 @@
 /** Guesses a text search. The database may split, fold and stem words differently. */
-import type { PredicateNode, Truth } from '../match/index.js'
+
 import type { Columns } from '../definitions/tx.js'
+import type { PredicateNode, Truth } from '../match/index.js'
 
 export const wordsOf = (text: unknown): string[] => String(text ?? '').match(/[\p{L}\p{N}]+/gu) ?? []
 

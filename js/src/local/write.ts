@@ -1,5 +1,4 @@
-import type { TidewireError } from '../util/error.js'
-import type { FieldError } from '../util/error.js'
+import type { FieldError, TidewireError } from '../util/error.js'
 import type { Observable } from '../util/observable.js'
 
 /** A write that a page wants done: plain JSON, on disk and between tabs. */

@@ -1,7 +1,8 @@
 /** Puts the waiting writes of a client without `tidewire/local` into one request. */
+
+import type { Columns } from '../definitions/tx.js'
 import { parseName } from './keys.js'
 import type { Changes } from './seen.js'
-import type { Columns } from '../definitions/tx.js'
 import type { AnyOptions } from './types.js'
 
 export const MAX_BATCH = 250

@@ -1,6 +1,7 @@
 /** The types of the webhook `committed`, to which files of `tidewire types` refer. */
-import type { MutationDefinition } from './define.js'
+
 import type { Columns, RecordId } from '../definitions/tx.js'
+import type { MutationDefinition } from './define.js'
 
 /** A row that a mutation has written. `old` and `row` are missing in a truncated event. */
 export interface CommittedRecord<Entity = string, Id = RecordId, Row = Columns> {

@@ -1,13 +1,12 @@
 /** Conflict rules that hold with and without an outbox. */
 
-import type { QueryHost } from '../query/query.js'
-import { attempt } from '../util/observable.js'
-import { orm } from './orm-hooks.js'
-import { queriesOf } from '../query/query.js'
-import type { Shape } from '../protocol/frames.js'
-import { isSupplied } from './declared.js'
-import type { Attempt } from './request.js'
 import type { Columns } from '../definitions/tx.js'
+import type { Shape } from '../protocol/frames.js'
+import { queriesOf, type QueryHost } from '../query/query.js'
+import { attempt } from '../util/observable.js'
+import { isSupplied } from './declared.js'
+import { orm } from './orm-hooks.js'
+import type { Attempt } from './request.js'
 import type { AnyOptions } from './types.js'
 import { copyInput } from './writing.js'
 

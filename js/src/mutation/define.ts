@@ -1,12 +1,11 @@
-import type { MutationRef } from './types.js'
+import type { Columns, Tx } from '../definitions/tx.js'
 import type { FieldError } from '../util/error.js'
-import { orm } from './orm-hooks.js'
 import { writeDirectly } from './direct.js'
 import { type AnyEntities, type EntityTx, entityTx } from './entity-tx.js'
 import { validate } from './input.js'
+import { orm } from './orm-hooks.js'
 import { register } from './registry.js'
-import type { Columns, Tx } from '../definitions/tx.js'
-import type { AnyOptions, CommonOptions, MutationOptions, SendOptions } from './types.js'
+import type { AnyOptions, CommonOptions, MutationOptions, MutationRef, SendOptions } from './types.js'
 
 export type {
   MutationOptions,

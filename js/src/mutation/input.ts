@@ -1,8 +1,9 @@
 /** Validates an input as the server will. Both run the cases in `spec/vectors/input.json`. */
+
+import type { Columns } from '../definitions/tx.js'
 import { type FieldError, TidewireError } from '../util/error.js'
 import { bytesOf, compare, hasType, type InputRule, type Interval, TYPE_NOUNS, violation } from './input-values.js'
 import { isTemporary } from './temporary.js'
-import type { Columns } from '../definitions/tx.js'
 import { copyInput } from './writing.js'
 
 type Rules = readonly InputRule[] | undefined

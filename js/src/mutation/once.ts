@@ -1,9 +1,9 @@
 /** The one call of a `send` function whose endpoint may not recognize a repeated request. */
-import type { MutationHost } from './types.js'
+
 import { isResponse } from '../util/platform.js'
 import { readEndpoint } from './request.js'
 import { invoke, isRedirect } from './send.js'
-import type { AnyOptions, SendContextWithMutate } from './types.js'
+import type { AnyOptions, MutationHost, SendContextWithMutate } from './types.js'
 
 /**
  * Calls `send` before it returns, and resolves with the result. It rejects with whatever `send`

@@ -1,6 +1,5 @@
-import type { QueryHost } from '../query/query.js'
+import { queriesOf, type QueryHost, type SharedQuery } from '../query/query.js'
 import type { HubQuery } from '../query/hub.js'
-import { queriesOf, type SharedQuery } from '../query/query.js'
 import type { Position, ServerFrame } from '../protocol/frames.js'
 import { createTimer } from '../util/timer.js'
 

@@ -1,10 +1,11 @@
 /** One attempt at a write over HTTP, and what its response means. */
-import { TidewireError } from '../util/error.js'
+
 import type { Connection } from '../connection/connection.js'
+import type { Columns, RecordId } from '../definitions/tx.js'
 import type { Fingerprint } from '../protocol/identity.js'
+import { TidewireError } from '../util/error.js'
 import { watchRequest } from './patience.js'
 import { FIRST_TIMEOUT_MS, isUndeployed, REQUEST_TIMEOUT_MS } from './retry.js'
-import type { Columns, RecordId } from '../definitions/tx.js'
 import type { AnyOptions } from './types.js'
 
 /** A record in a response. `row` is null if it was deleted, and absent in a repeated response. */

@@ -1,12 +1,12 @@
 /** One attempt at a write through its mutation's `send` function. */
-import { TidewireError } from '../util/error.js'
-import { inDevelopment, reportMistake } from '../util/development.js'
-import type { MutationRef } from './types.js'
-import { isResponse } from '../util/platform.js'
-import { canonical, checksum } from '../util/checksum.js'
+
 import type { Connection } from '../connection/connection.js'
+import { canonical, checksum } from '../util/checksum.js'
+import { inDevelopment, reportMistake } from '../util/development.js'
+import { TidewireError } from '../util/error.js'
+import { isResponse } from '../util/platform.js'
 import { type Attempt, bounded, isOutage, readEndpoint, requireUser } from './request.js'
-import type { AnyOptions, SendContextWithMutate, Writing } from './types.js'
+import type { AnyOptions, MutationRef, SendContextWithMutate, Writing } from './types.js'
 import { copyInput, resultOf, underway } from './writing.js'
 
 /** Whether a mutation's writes bypass the queue, so that its `send` function is called once. */

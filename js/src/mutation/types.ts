@@ -1,10 +1,9 @@
+import type { RowCodec } from '../definitions/definitions.js'
+import type { Before, Columns, Conflict, GivenId, Tx } from '../definitions/tx.js'
 import type { QueryHost } from '../query/query.js'
 import type { ErrorDetails } from '../util/error.js'
-import type { RowCodec } from '../definitions/definitions.js'
-import type { Columns } from '../definitions/tx.js'
 import type { DeclaredStep, DeclaredWrite } from './declared.js'
 import type { InputRule } from './input-values.js'
-import type { Before, Conflict, GivenId, Tx } from '../definitions/tx.js'
 
 /** What a `send` function with `once: false` gets beside the input. */
 export interface SendContext {

@@ -1,7 +1,7 @@
 /** What `client.mutate` takes and returns, with and without an outbox. */
 import { TidewireError } from '../util/error.js'
-import { warn } from '../util/warn.js'
 import { encodeInput } from '../util/json.js'
+import { warn } from '../util/warn.js'
 import type { Answer } from './request.js'
 import type { AnyOptions, Progress, Writing } from './types.js'
 

@@ -1,6 +1,7 @@
 /** Translates one kind of row or input between the server's spelling and the page's. */
-import { pageWide } from '../util/page.js'
+
 import { isObject } from '../query/spelling.js'
+import { pageWide } from '../util/page.js'
 import { toDate, toText } from './dates.js'
 
 /**

@@ -10,9 +10,13 @@ import {
   type QueryDefinition,
   type QueryInput,
 } from '../definitions/definitions.js'
-import { orm } from '../mutation/orm-hooks.js'
-import { defineMutation as defineServerMutation, type MutationOptions, type ValidatingMutation } from '../mutation/define.js'
+import {
+  defineMutation as defineServerMutation,
+  type MutationOptions,
+  type ValidatingMutation,
+} from '../mutation/define.js'
 import type { AnyEntities } from '../mutation/entity-tx.js'
+import { orm } from '../mutation/orm-hooks.js'
 import type { AnyOptions } from '../mutation/types.js'
 import { Codec, type Names } from './codec.js'
 import { entities, queryRows } from './entities.js'

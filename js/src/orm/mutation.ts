@@ -1,7 +1,8 @@
 /** The translation of one mutation. Its writes have the server's names from the start. */
-import { type ErrorDetails, type FieldError, TidewireError } from '../util/error.js'
+
 import type { MutationExtension, ValidatingMutation } from '../mutation/define.js'
 import type { Writing } from '../mutation/types.js'
+import { type ErrorDetails, type FieldError, TidewireError } from '../util/error.js'
 import { Codec, type Names } from './codec.js'
 import { columnName } from './entities.js'
 

@@ -2,10 +2,11 @@
  * The translations that apply to the whole page. They go by the names of entities and mutations, so
  * that they also serve handwritten mutations.
  */
-import type { Observable } from '../util/observable.js'
+
+import type { Columns, Tx } from '../definitions/tx.js'
 import type { FailedItem, OutboxView, PendingItem, RecordState } from '../local/types.js'
 import { registry } from '../mutation/registry.js'
-import type { Columns, Tx } from '../definitions/tx.js'
+import type { Observable } from '../util/observable.js'
 import { type Codec, cached, origins } from './codec.js'
 import { codecOf, queryRows } from './entities.js'
 import { MutationTranslator } from './mutation.js'

@@ -1,7 +1,7 @@
 import type { Client, LinkedClient } from '../client/client.js'
-import type { HubQuery } from '../query/hub.js'
-import type { ChangedFrame, ServerFrame } from '../protocol/frames.js'
 import type { Entry } from '../connection/queue.js'
+import type { ChangedFrame, ServerFrame } from '../protocol/frames.js'
+import type { HubQuery } from '../query/hub.js'
 
 /** The ticket of a response whose statements the backend could not register. */
 export const NO_TICKET = 'none'

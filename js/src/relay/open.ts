@@ -1,6 +1,5 @@
 import { areValid, withFallback } from '../transport/race.js'
-import type { TransportOptions } from '../transport/types.js'
-import type { WebSocketLike } from '../transport/types.js'
+import type { TransportOptions, WebSocketLike } from '../transport/types.js'
 import type { Port } from './page.js'
 import { sharedSocket } from './socket.js'
 

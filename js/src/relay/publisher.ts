@@ -3,8 +3,9 @@
 // The echo of a message is the copy that its publisher receives as a subscriber. With
 // `echo: false`, the server would omit the message for the whole connection, and so for all pages.
 // The relay removes that option, remembers the message, and omits it only for its publisher.
-import type { TidewireError } from '../util/error.js'
+
 import type { SendQueue } from '../connection/queue.js'
+import type { TidewireError } from '../util/error.js'
 import type { PagePublish, Publication } from './frames.js'
 import type { Page } from './page.js'
 import { withTab } from './pages.js'

@@ -1,5 +1,4 @@
-import type { TransportOptions } from '../transport/types.js'
-import type { WebSocketLike } from '../transport/types.js'
+import type { TransportOptions, WebSocketLike } from '../transport/types.js'
 import type { FromPage, Port, ToPage } from './page.js'
 import type { Locks } from './relay.js'
 

@@ -11,9 +11,10 @@
 //
 // A page's frame of an unknown type goes to the server, and the server's goes to all pages. An
 // Uplink never reconnects: when it ends, each page reconnects by itself with its own positions.
-import { decode, type Welcome } from '../protocol/frames.js'
+
 import { createHeartbeat } from '../connection/heartbeat.js'
 import { createQueue } from '../connection/queue.js'
+import { decode, type Welcome } from '../protocol/frames.js'
 import type { Authenticated, PageFrame, Publication, Refusal, ServerFrame } from './frames.js'
 import { Page, type Port } from './page.js'
 import { Pages, withTab, withTabInId } from './pages.js'

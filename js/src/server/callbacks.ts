@@ -1,6 +1,6 @@
-import type { ClosedBy } from '../stream/types.js'
-import type { MutationDefinition } from '../mutation/define.js'
 import type { AnyCommitted } from '../mutation/committed.js'
+import type { MutationDefinition } from '../mutation/define.js'
+import type { ClosedBy } from '../stream/types.js'
 
 type Awaitable<T> = T | PromiseLike<T>
 

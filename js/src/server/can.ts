@@ -1,5 +1,5 @@
-import { TidewireError } from '../util/error.js'
 import type { RecordRef } from '../definitions/tx.js'
+import { TidewireError } from '../util/error.js'
 import type { ReadOptions } from './read.js'
 import { type Endpoint, request } from './request.js'
 

@@ -1,9 +1,9 @@
 import type { Message } from '../channel/messages.js'
 import type { Published } from '../channel/publisher.js'
 import { type Member, NOBODY, rosterAfter } from '../channel/roster.js'
-import { TidewireError } from '../util/error.js'
 import { type ChannelRef, isName } from '../definitions/definitions.js'
 import type { PresenceFrame } from '../protocol/frames.js'
+import { TidewireError } from '../util/error.js'
 import { randomId } from '../util/id.js'
 import { type Endpoint, request } from './request.js'
 

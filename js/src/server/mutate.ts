@@ -1,5 +1,5 @@
-import { TidewireError } from '../util/error.js'
 import type { MutationRef } from '../mutation/types.js'
+import { TidewireError } from '../util/error.js'
 import { encodeInput } from '../util/json.js'
 import type { ReadOptions } from './read.js'
 import { Refusal } from './refusal.js'

@@ -1,6 +1,5 @@
 import type { InitialMessages } from '../channel/messages.js'
-import type { ChannelRef, QueryRef } from '../definitions/definitions.js'
-import type { InitialRows } from '../definitions/definitions.js'
+import type { ChannelRef, InitialRows, QueryRef } from '../definitions/definitions.js'
 import { requestOnce } from './request.js'
 
 /** Options of {@link read}. */

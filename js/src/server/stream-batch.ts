@@ -4,8 +4,9 @@
  * Nothing runs in the background. The first writer that joins a tick waits for it and makes its
  * request, so the work always belongs to an invocation that a serverless platform keeps alive.
  */
-import { TidewireError } from '../util/error.js'
+
 import type { ClosedBy } from '../stream/types.js'
+import { TidewireError } from '../util/error.js'
 import { attempt, type Endpoint, failure, type Outcome, objectOf, outcomeOf, sleep, TIMEOUT_MS } from './request.js'
 
 export const TICK_MS = 50

@@ -2,9 +2,10 @@
  * The requests of the Durable Streams protocol, which concern one stream each. They also carry
  * large writes, and all writes without a lease.
  */
-import { TidewireError } from '../util/error.js'
+
 import { createDecoder } from '../stream/decode.js'
 import type { ClosedBy, InitialStream } from '../stream/types.js'
+import { TidewireError } from '../util/error.js'
 import {
   attempt,
   type Call,

@@ -1,5 +1,5 @@
-import { TidewireError } from '../util/error.js'
 import type { ClosedBy } from '../stream/types.js'
+import { TidewireError } from '../util/error.js'
 import { type Endpoint, type Outcome, retry, sleep } from './request.js'
 import { submit, submitNow, TICK_MS, type Write, type Written } from './stream-batch.js'
 import { awaitClosing, closeStream, createAlone, pathOf, postAlone } from './stream-requests.js'

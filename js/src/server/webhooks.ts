@@ -1,5 +1,4 @@
-import type { WebhookEvent } from './callbacks.js'
-import type { Exchange } from './callbacks.js'
+import type { Exchange, WebhookEvent } from './callbacks.js'
 import { Lane, Run, within } from './webhook-runs.js'
 
 /** The body of a webhook request. Its events lack `partition` and `epoch`. */

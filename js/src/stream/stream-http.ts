@@ -1,8 +1,9 @@
 /** A client's requests to the address of a durable stream. */
+
+import { type Problem, requireUser } from '../mutation/request.js'
 import type { Host } from '../subscription/context.js'
 import { TidewireError } from '../util/error.js'
 import { withTimeout } from '../util/timer.js'
-import { type Problem, requireUser } from '../mutation/request.js'
 
 const STOP_MS = 40_000
 

@@ -2,9 +2,10 @@
  * Reads a durable stream over a WebSocket of its own, from a server that has no subscriptions to
  * streams. It is loaded only for such a server.
  */
+
+import { subprotocols } from '../connection/token.js'
 import type { Host } from '../subscription/context.js'
 import { createTimer } from '../util/timer.js'
-import { subprotocols } from '../connection/token.js'
 import { type Batch, type Cursor, cursorAt, type Follower, gap, PARTS } from './cursor.js'
 import { createDecoder } from './decode.js'
 import { addressOf, errorOf, temporary, tokenOf } from './stream-http.js'

@@ -1,6 +1,6 @@
+import type { ServerFrame, SubscribedFrame } from '../protocol/frames.js'
 import type { Context } from '../subscription/context.js'
 import { TidewireError } from '../util/error.js'
-import type { ServerFrame, SubscribedFrame } from '../protocol/frames.js'
 import { type Cursor, type Follower, gap } from './cursor.js'
 import { createDecoder, isJSON } from './decode.js'
 import type { ClosedBy } from './types.js'

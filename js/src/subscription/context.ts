@@ -1,7 +1,7 @@
-import type { Observable } from '../util/observable.js'
 import type { Connection, ConnectionOptions } from '../connection/connection.js'
-import type { ServerFrame } from '../protocol/frames.js'
 import type { ConnectionState } from '../connection/state.js'
+import type { ServerFrame } from '../protocol/frames.js'
+import type { Observable } from '../util/observable.js'
 
 /** Receives frames and the events of the connection while it is attached. */
 export interface Subscriber {

@@ -1,14 +1,13 @@
-import type { LinkedClient } from '../client/client.js'
-import { TidewireError } from '../util/error.js'
-import type { LocalOption } from '../client/client.js'
+import type { LinkedClient, LocalOption } from '../client/client.js'
+import type { Columns } from '../definitions/tx.js'
 import { choicesOf, filtered, sorted } from '../local/choices.js'
 import { createLocal } from '../local/local.js'
 import { createOutbox } from '../local/outbox.js'
 import type { LocalOptions } from '../local/types.js'
 import type { OutboxStorage, Outcome, Write } from '../local/write.js'
-import { queriesOf } from '../query/query.js'
 import type { Shape } from '../protocol/frames.js'
-import type { Columns } from '../definitions/tx.js'
+import { queriesOf } from '../query/query.js'
+import { TidewireError } from '../util/error.js'
 
 type Run = (mutation: string, input: unknown) => Promise<unknown>
 

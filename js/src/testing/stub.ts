@@ -1,9 +1,9 @@
 import type { AnyRow, QueryRef } from '../definitions/definitions.js'
-import { canonical } from '../util/checksum.js'
+import type { Shape, WireMember } from '../protocol/frames.js'
 import { digest, fromSnapshot } from '../query/list.js'
 import { spellInput } from '../query/spelling.js'
 import type { WebSocketLike } from '../transport/types.js'
-import type { Shape, WireMember } from '../protocol/frames.js'
+import { canonical } from '../util/checksum.js'
 import { encodeInput } from '../util/json.js'
 import { StubStreams } from './stub-streams.js'
 

@@ -2,10 +2,10 @@
  * The choice between WebSocket and HTTP. A client loads this folder when a WebSocket first fails.
  * It imports no code of the client, since what both had would be a file of its own.
  */
-import type { WebSocketLike } from './types.js'
+
 import type { TransportName } from '../protocol/frames.js'
 import { HttpSocket } from './http-socket.js'
-import { type Closed, LOST, MOVING, type Socket, type TransportOptions } from './types.js'
+import { type Closed, LOST, MOVING, type Socket, type TransportOptions, type WebSocketLike } from './types.js'
 
 const TRANSPORTS: readonly TransportName[] = ['websocket', 'stream', 'poll']
 // A WebSocket has this long before HTTP competes with it. socket/connection.ts has the same figure.

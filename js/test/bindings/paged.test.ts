@@ -5,10 +5,10 @@ import { createRoot } from 'solid-js'
 import { expect, it, onTestFinished } from 'vitest'
 import { createSSRApp } from 'vue'
 import { renderToString as renderVue } from 'vue/server-renderer'
-import { defineQuery, type InitialRows, type PagedState, paginate } from '../../src/index.js'
 import * as react from '../../src/bindings/react.js'
 import * as solid from '../../src/bindings/solid.js'
 import * as vue from '../../src/bindings/vue.js'
+import { defineQuery, type InitialRows, type PagedState, paginate } from '../../src/index.js'
 import { World } from '../fake.js'
 
 type Row = { id: number }

@@ -1,9 +1,8 @@
 /** What a page knows of a chat, and what it can do. */
 import type { Client } from '../../client/client.js'
+import type { InitialRows, QueryRef } from '../../definitions/definitions.js'
 import type { TidewireError } from '../../util/error.js'
-import type { QueryRef } from '../../definitions/definitions.js'
 import type { Observable } from '../../util/observable.js'
-import type { InitialRows } from '../../definitions/definitions.js'
 import type { ClientTool } from './client-tools.js'
 import type { EndpointOptions } from './post.js'
 import type { ChatMessage, ChatRowStatus, ReplyEnding } from './types.js'

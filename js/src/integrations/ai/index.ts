@@ -10,15 +10,16 @@
  * const { messages } = useChat({ id, transport, resume: true })
  * ```
  */
-import { Approvals } from './approvals.js'
-import { resolve } from './post.js'
-import type { Part } from './types.js'
+
 import { type Client, theClient } from '../../client/client.js'
-import { TidewireError } from '../../util/error.js'
-import { abortReason } from '../../util/platform.js'
 import { sharedStream } from '../../stream/stream.js'
 import { closeStream } from '../../stream/stream-http.js'
 import { iterate } from '../../stream/stream-iterate.js'
+import { TidewireError } from '../../util/error.js'
+import { abortReason } from '../../util/platform.js'
+import { Approvals } from './approvals.js'
+import { resolve } from './post.js'
+import type { Part } from './types.js'
 
 export { createChat } from './chat.js'
 export type {

@@ -1,6 +1,6 @@
 import type { LinkedClient } from '../../client/client.js'
-import type { TidewireError } from '../../util/error.js'
 import type { StreamState } from '../../stream/types.js'
+import type { TidewireError } from '../../util/error.js'
 import { Draft } from './draft.js'
 import { inOrder } from './order.js'
 import { endingOf, readRow } from './rows.js'

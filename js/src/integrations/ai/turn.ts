@@ -1,5 +1,5 @@
-import { TidewireError } from '../../util/error.js'
 import { canonical } from '../../util/checksum.js'
+import { TidewireError } from '../../util/error.js'
 import type { Files } from './files.js'
 import { guardTools, type ReplyTools } from './guard-tools.js'
 import { historyOf } from './history.js'

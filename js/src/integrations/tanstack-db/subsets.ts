@@ -16,21 +16,13 @@
  */
 import type { LoadSubsetOptions, SyncConfig, SyncConfigRes } from '@tanstack/db'
 import type { Client } from '../../client/client.js'
-import { TidewireError } from '../../util/error.js'
 import type { AnyRow, QueryRef } from '../../definitions/definitions.js'
 import type { ColumnType } from '../../match/value.js'
 import { timeOf } from '../../orm/dates.js'
-import type { SharedQuery } from '../../query/query.js'
 import type { Shape } from '../../protocol/frames.js'
-import {
-  type AnyFilter,
-  allOf,
-  columnOf,
-  type Expression,
-  fits,
-  ordersAsJavaScript,
-  Translation,
-} from './filter.js'
+import type { SharedQuery } from '../../query/query.js'
+import { TidewireError } from '../../util/error.js'
+import { type AnyFilter, allOf, columnOf, type Expression, fits, ordersAsJavaScript, Translation } from './filter.js'
 import { batchesOf, type KeyList, keyListOf } from './keys.js'
 import { compareTime, forServer } from './orm.js'
 

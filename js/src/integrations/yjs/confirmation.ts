@@ -3,8 +3,8 @@
  * that document. It is in `localStorage`, so that it is known before a copy is opened.
  */
 import { kept } from '../../local/disk.js'
-import { deviceStorage } from '../../util/platform.js'
 import { checksum } from '../../util/checksum.js'
+import { deviceStorage } from '../../util/platform.js'
 import type { Copy } from './copies.js'
 
 export const DAY_MS = 86_400_000

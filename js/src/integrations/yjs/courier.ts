@@ -1,7 +1,7 @@
 import { storedKeys, unsavedCopies } from '../../client/document-copies.js'
 import { kept } from '../../local/disk.js'
-import { deviceStorage } from '../../util/platform.js'
 import type { Backoff } from '../../util/backoff.js'
+import { deviceStorage } from '../../util/platform.js'
 import { createTimer } from '../../util/timer.js'
 import { ageOf, confirmationsOf, DAY_MS, lastConfirmation } from './confirmation.js'
 import { type Copy, copyIn, databaseOf, listCopies } from './copies.js'

@@ -1,7 +1,7 @@
 import { type HocuspocusProvider, WebSocketStatus } from '@hocuspocus/provider'
 import * as Y from 'yjs'
-import { TidewireError } from '../../util/error.js'
 import type { Backoff } from '../../util/backoff.js'
+import { TidewireError } from '../../util/error.js'
 import { createTimer } from '../../util/timer.js'
 import { ageOf, noteConfirmation, PRECISION_MS, warnOfWithheld } from './confirmation.js'
 import { type Copy, isSetAside } from './copies.js'

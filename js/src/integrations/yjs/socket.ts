@@ -1,7 +1,7 @@
 import type { LinkedClient } from '../../client/client.js'
 import type { Backoff } from '../../util/backoff.js'
-import { createTimer } from '../../util/timer.js'
 import { onWake } from '../../util/platform.js'
+import { createTimer } from '../../util/timer.js'
 import { DISCONNECTED, encode, type Part, RESEND, Reader, UNAUTHORIZED } from './messages.js'
 
 /** Why a document is not connected. */

@@ -1,7 +1,7 @@
 import { type ClientOptions, createClient } from '../../client/client.js'
 import type { QueryRef } from '../../definitions/definitions.js'
-import type { MutationRef } from '../../mutation/types.js'
 import type { RecordId } from '../../definitions/tx.js'
+import type { MutationRef } from '../../mutation/types.js'
 import { Attempts, type Outcome } from './attempts.js'
 import { Explainer, type Facts } from './explain.js'
 import { readNow } from './probe.js'

@@ -1,7 +1,7 @@
-import type { TidewireError } from '../../util/error.js'
 import type { QueryRef } from '../../definitions/definitions.js'
-import { requestOnce } from '../../server/request.js'
 import type { RecordId } from '../../definitions/tx.js'
+import { requestOnce } from '../../server/request.js'
+import type { TidewireError } from '../../util/error.js'
 
 /** What the server says when it has started: see `testFacts` in internal/cli/testserver. */
 export interface Facts {

@@ -4,14 +4,14 @@
  */
 import type { ClientOptions, LinkedClient } from '../../client/client.js'
 import { type Core, createCore } from '../../client/core.js'
-import { withFallback } from '../../transport/race.js'
 import type { QueryRef } from '../../definitions/definitions.js'
+import { createReach } from '../../mutation/reach.js'
+import { Deferred } from '../../mutation/writing.js'
 import { createHub } from '../../query/hub.js'
 import type { List } from '../../query/list.js'
 import { createSharedQuery } from '../../query/query.js'
+import { withFallback } from '../../transport/race.js'
 import { encodeInput } from '../../util/json.js'
-import { createReach } from '../../mutation/reach.js'
-import { Deferred } from '../../mutation/writing.js'
 
 type Run<T> = (core: Core, outcome: Deferred<T>) => void
 

@@ -3,8 +3,8 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
-import { bigintAsText } from '../../util/json.js'
 import { Deferred } from '../../mutation/writing.js'
+import { bigintAsText } from '../../util/json.js'
 import type { TestServerOptions } from './types.js'
 
 /** How much of the end of the server's log is kept for error messages. */

@@ -1,7 +1,7 @@
 import type { ClientOptions, ClientWithStreams } from '../../client/client.js'
 import type { AnyRow, ChannelRef, QueryRef } from '../../definitions/definitions.js'
-import type { MutationRef } from '../../mutation/types.js'
 import type { RecordId } from '../../definitions/tx.js'
+import type { MutationRef } from '../../mutation/types.js'
 
 /** Options of {@link startTestServer}. Paths are relative to the working directory. */
 export interface TestServerOptions {
