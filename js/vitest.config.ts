@@ -34,8 +34,8 @@ export const config = defineConfig({
   // Where node_modules is a link, the server builds of Svelte and Solid lie outside this folder.
   server: { fs: { allow: ['..', realpathSync(new URL('node_modules', import.meta.url))] } },
   test: {
-    globalSetup: ['test/seed.ts'],
-    setupFiles: ['test/setup.ts'],
+    globalSetup: ['test/support/seed.ts'],
+    setupFiles: ['test/support/setup.ts'],
     // The wire tests run in plain Node: the core must not need a DOM. Those of
     // wake signals and React name happy-dom in their first line.
     environment: 'node',
@@ -66,7 +66,7 @@ const project = (test: TestUserConfig) => ({ ...config, test: { ...config.test, 
 // Vitest reads the configuration from the default export.
 export default defineConfig({
   test: {
-    globalSetup: ['test/seed.ts'],
+    globalSetup: ['test/support/seed.ts'],
     // With its cache, Vitest would order the files by the times of the last run.
     cache: false,
     projects: [

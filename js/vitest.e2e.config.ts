@@ -31,7 +31,7 @@ export const config = defineConfig({
     include: ['e2e/**/*.test.ts'],
     exclude: [...configDefaults.exclude, 'e2e/native/**', ...(everything ? [] : LONG_ONLY), ...elsewhere, ...skipped],
     passWithNoTests: skipped.length > 0,
-    globalSetup: ['test/seed.ts', 'e2e/setup.ts', 'e2e/setup-browser.ts'],
+    globalSetup: ['test/support/seed.ts', 'e2e/setup.ts', 'e2e/setup-browser.ts'],
     setupFiles: ['e2e/each-file.ts'],
     // The files wait longer than they compute, so three run at a time. Measurements need the
     // machine to themselves.

@@ -3,17 +3,17 @@ import { defineConfig } from 'vitest/config'
 
 /** These unit suites use the client through its entries, so they can test Metro's bundle. */
 const SUITES = [
-  'channel',
-  'connection',
-  'history',
-  'presence',
-  'query',
-  'stream',
-  'token',
-  'arrivals',
-  'instant',
-  'writes',
-  'writes.send',
+  'channel/channel',
+  'connection/connection',
+  'channel/history',
+  'channel/presence',
+  'query/query',
+  'stream/stream',
+  'connection/token',
+  'local/arrivals',
+  'local/instant',
+  'local/writes',
+  'mutation/writes.send',
 ]
 
 // These limits catch hangs. They leave room for a busy machine.
@@ -22,7 +22,7 @@ const limits = { expect: { poll: { timeout: 60_000, interval: 5 } }, testTimeout
 /** Tests the packed package as Metro bundles it, with the globals of React Native. */
 export default defineConfig({
   test: {
-    globalSetup: ['test/seed.ts', 'e2e/setup.ts', 'e2e/native/metro.ts'],
+    globalSetup: ['test/support/seed.ts', 'e2e/setup.ts', 'e2e/native/metro.ts'],
     maxWorkers: 2,
     silent: 'passed-only',
     projects: [

@@ -1,5 +1,5 @@
 import { configDefaults, defineConfig } from 'vitest/config'
-import { packedPackage } from './test/packed.js'
+import { packedPackage } from './test/support/packed.js'
 import { config as sources } from './vitest.config.js'
 
 /** Runs the suites of the framework bindings against the files of the packed tarball. */
@@ -8,7 +8,7 @@ export const config = defineConfig({
   plugins: [sources.plugins, packedPackage()],
   test: {
     ...sources.test,
-    include: ['test/bindings/*.test.ts', 'test/react.test.tsx', 'test/packed-manual.ts'],
+    include: ['test/bindings/*.test.{ts,tsx}', 'test/package/packed-manual.ts'],
     // This file tests no binding, and needs a function that the package does not export.
     exclude: [...configDefaults.exclude, 'test/bindings/plain.test.ts'],
     silent: 'passed-only',

@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url'
 import { defineConfig, type Plugin } from 'vitest/config'
 import { filesWithoutTheirPrograms } from './e2e/programs.js'
 import { serverTests } from './e2e/stages.js'
-import { builtEntries } from './test/packed.js'
+import { builtEntries } from './test/support/packed.js'
 
 const entries = builtEntries(fileURLToPath(new URL('.', import.meta.url)))
 
@@ -22,7 +22,7 @@ export default defineConfig({
   test: {
     include: serverTests(),
     exclude: filesWithoutTheirPrograms('PostgreSQL'),
-    globalSetup: ['test/seed.ts', 'e2e/setup.ts'],
+    globalSetup: ['test/support/seed.ts', 'e2e/setup.ts'],
     setupFiles: ['e2e/each-file.ts'],
     // Node loads the built files itself, as in an application.
     server: { deps: { external: [/\/js\/dist\//] } },

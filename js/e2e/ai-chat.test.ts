@@ -14,7 +14,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 
 import { createClient } from '../src/index.js'
 import * as library from '../src/integrations/ai/index.js'
 import { createStream } from '../src/server/index.js'
-import { LONG } from '../test/settings.js'
+import { LONG } from '../test/support/settings.js'
 import { allowSlowWorker, launch } from './browser.js'
 import type { Page } from './fixtures/chat-app.js'
 import { SECRET, sign } from './jwt.js'

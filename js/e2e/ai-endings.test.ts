@@ -15,7 +15,7 @@ import {
 } from '../src/integrations/ai/index.js'
 import { createBackend, Refusal, readStream, toNodeHandler } from '../src/server/index.js'
 import type { RunningTestServer } from '../src/testing/node.js'
-import { LONG } from '../test/settings.js'
+import { LONG } from '../test/support/settings.js'
 import { startPostgres } from './postgres.js'
 import { query, servePrinted } from './printed.js'
 import { startStrictProviders } from './strict-providers.js'

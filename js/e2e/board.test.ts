@@ -7,7 +7,7 @@ import { launch, record, screenshot, screenshotFolder } from './browser.js'
 import { Proxy } from './proxy.js'
 import { DemoServer } from './server.js'
 import { Window } from './window.js'
-import { deadline } from '../test/settings.js'
+import { deadline } from '../test/support/settings.js'
 
 const pictures = screenshotFolder('demo')
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Browser, type BrowserContext, chromium, type LaunchOptions, type Locator, type Page, type PageScreenshotOptions } from 'playwright-core'
 import { inject } from 'vitest'
-import { LONG } from '../test/settings.js'
+import { LONG } from '../test/support/settings.js'
 import { CHROMIUM_FLAGS, chromiumPath } from './chromium.js'
 
 /** Starts a Chromium for a test that needs other options than the shared one has. */

@@ -10,7 +10,7 @@ import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
 import { launch, screenshot, screenshotFolder, troubles } from './browser.js'
 import { freePort } from './server.js'
-import { deadline, expectFast } from '../test/settings.js'
+import { deadline, expectFast } from '../test/support/settings.js'
 
 interface Facts {
   readonly address: string

@@ -1,7 +1,7 @@
 // No acknowledged edit is lost when a node or the database is killed during typing and compaction.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
-import { generator } from '../test/random.js'
+import { generator } from '../test/support/random.js'
 import { configuration, type Database, hocuspocus, KEY, startDatabase, textOf, yWebsocket } from './documents.js'
 import { ENGINES } from './engines.js'
 import { DemoServer, until } from './server.js'

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, it, onTestFinished } from 'vitest'
 import * as Y from 'yjs'
-import { SPEED } from '../test/settings.js'
+import { SPEED } from '../test/support/settings.js'
 import { configuration, hocuspocus, KEY, startDatabase } from './documents.js'
 import { DemoServer, until } from './server.js'
 

@@ -5,8 +5,8 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, inject, it } from 'vitest'
 import * as Y from 'yjs'
-import { generator } from '../test/random.js'
-import { LONG } from '../test/settings.js'
+import { generator } from '../test/support/random.js'
+import { LONG } from '../test/support/settings.js'
 
 interface Merged {
   merged: Uint8Array

@@ -12,7 +12,7 @@ import type { Figures } from './figures/page.js'
 import { Fixture } from './fixture.js'
 import { installLocked } from './locked.js'
 import { DemoServer } from './server.js'
-import { expectFast, SPEED } from '../test/settings.js'
+import { expectFast, SPEED } from '../test/support/settings.js'
 
 declare const page: Figures
 

@@ -6,8 +6,8 @@ import { launch, record } from './browser.js'
 import { Fixture } from './fixture.js'
 import { Proxy } from './proxy.js'
 import { DemoServer } from './server.js'
-import { generator } from '../test/random.js'
-import { testSeed } from '../test/settings.js'
+import { generator } from '../test/support/random.js'
+import { testSeed } from '../test/support/settings.js'
 
 const KEY = 'e2e-key-of-the-backend'
 const CONFIG = `

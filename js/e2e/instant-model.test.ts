@@ -12,8 +12,8 @@ import type { Local } from '../src/local/types.js'
 import type { ReachedFrame } from '../src/protocol/frames.js'
 import { queriesOf } from '../src/query/query.js'
 import { type RunningTestServer, startTestServer } from '../src/testing/node.js'
-import { generator } from '../test/random.js'
-import { matrix, sized, testSeed } from '../test/settings.js'
+import { generator } from '../test/support/random.js'
+import { matrix, sized, testSeed } from '../test/support/settings.js'
 import { startPostgres } from './postgres.js'
 
 const ANN = { id: 'ann', claims: { org: 'acme' } }

@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import type { Page as Tab } from 'playwright-core'
 import { expect, it, onTestFinished } from 'vitest'
-import { expectFast, SPEED } from '../test/settings.js'
+import { expectFast, SPEED } from '../test/support/settings.js'
 import { allowSlowWorker, launch } from './browser.js'
 import { Fixture } from './fixture.js'
 import type { Page, Route } from './fixtures/instant.js'

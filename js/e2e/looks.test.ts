@@ -5,7 +5,7 @@ import { launch, screenshot, screenshotFolder } from './browser.js'
 import { Fixture } from './fixture.js'
 import { DemoServer } from './server.js'
 import { Window } from './window.js'
-import { LONG } from '../test/settings.js'
+import { LONG } from '../test/support/settings.js'
 
 let browser: Browser
 let server: DemoServer

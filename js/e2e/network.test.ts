@@ -5,7 +5,7 @@ import { Fixture } from './fixture.js'
 import { Proxy } from './proxy.js'
 import { DemoServer } from './server.js'
 import { Window } from './window.js'
-import { expectFast, LONG } from '../test/settings.js'
+import { expectFast, LONG } from '../test/support/settings.js'
 
 let browser: Browser
 let server: DemoServer

@@ -10,7 +10,7 @@ import type { WritingPage } from './fixtures/outbox.js'
 import { bundle } from './fixture.js'
 import { until } from './server.js'
 import { page as html, Site } from './tabs/site.js'
-import { deadline, LONG, matrix } from '../test/settings.js'
+import { deadline, LONG, matrix } from '../test/support/settings.js'
 
 declare const page: WritingPage & { text(length: number): string }
 

@@ -9,7 +9,7 @@ import { Fixture } from './fixture.js'
 import type { Page } from './fixtures/predictions.js'
 import { startPostgres } from './postgres.js'
 import { DemoServer } from './server.js'
-import { testSeed } from '../test/settings.js'
+import { testSeed } from '../test/support/settings.js'
 
 declare const page: Page
 

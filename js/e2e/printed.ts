@@ -6,7 +6,7 @@ import * as core from '../src/index.js'
 import * as local from '../src/local/index.js'
 import * as server from '../src/server/index.js'
 import { type RunningTestServer, startTestServer, type TestServerOptions } from '../src/testing/node.js'
-import { toCommonJs } from '../test/compiler.js'
+import { toCommonJs } from '../test/support/compiler.js'
 
 type Names = Readonly<Record<string, unknown>>
 

@@ -8,7 +8,7 @@ import { DemoServer } from './server.js'
 
 const js = fileURLToPath(new URL('..', import.meta.url))
 // What a program uses: all but tabs, and what needs a document.
-const SUITES = ['channel', 'connection', 'frames', 'history', 'match', 'messages', 'presence', 'query', 'roster', 'server', 'token', 'vectors']
+const SUITES = ['channel/', 'client/vectors', 'connection/connection', 'connection/token', 'match/match', 'protocol/frames', 'query/query', 'server/']
 const NAMES = ['Node', 'Bun', 'Deno'] as const
 const CONFIG = `
 auth: {anonymous: true}
@@ -27,7 +27,7 @@ describe.runIf(process.env['TIDEWIRE_TEST_LONG'] === '1')('the package in other 
     const [program, ...args] = found[name]
     const run = (...more: string[]) => execFileSync(program, [...args, ...more], { cwd: js, encoding: 'utf8', stdio: 'pipe', timeout: 240_000 })
     const report = join(inject('folder'), `${name}-report.json`)
-    run('node_modules/vitest/vitest.mjs', 'run', '--reporter=json', `--outputFile=${report}`, ...SUITES.map((suite) => `test/${suite}.`))
+    run('node_modules/vitest/vitest.mjs', 'run', '--reporter=json', `--outputFile=${report}`, ...SUITES.map((suite) => `test/${suite}`))
     const { numTotalTests, numFailedTests, success } = JSON.parse(readFileSync(report, 'utf8')) as Record<string, unknown>
     expect([numFailedTests, success]).toEqual([0, true])
     expect(numTotalTests).toBeGreaterThan(300)

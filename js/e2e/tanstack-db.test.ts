@@ -8,7 +8,7 @@ import { tidewireCollectionOptions } from '../src/integrations/tanstack-db/index
 import { local } from '../src/local/index.js'
 import { queriesOf } from '../src/query/query.js'
 import { type RunningTestServer, startTestServer } from '../src/testing/node.js'
-import { generator } from '../test/random.js'
+import { generator } from '../test/support/random.js'
 import { startPostgres } from './postgres.js'
 import { project } from './project.js'
 

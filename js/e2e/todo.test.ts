@@ -4,7 +4,7 @@ import type { Browser, BrowserContext, BrowserContextOptions, Page } from 'playw
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { launch, screenshotFolder, troubles } from './browser.js'
 import { TodoExample } from './todo.js'
-import { matrix } from '../test/settings.js'
+import { matrix } from '../test/support/settings.js'
 
 // Kept after the tests, for people to look at.
 const pictures = screenshotFolder('todo')

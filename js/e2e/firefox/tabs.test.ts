@@ -5,7 +5,7 @@ import { type DemoServer, until } from '../server.js'
 import { page, Site } from '../tabs/site.js'
 import { bundled, publish, quantile, type Rung, startServer, WITHOUT } from '../tabs/world.js'
 import { launchFirefox } from './firefox.js'
-import { expectFast, matrix } from '../../test/settings.js'
+import { expectFast, matrix } from '../../test/support/settings.js'
 
 declare const window: { readonly tabs: Tabs } & Window
 

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { inject } from 'vitest'
-import { LONG } from '../../test/settings.js'
+import { LONG } from '../../test/support/settings.js'
 import { Registry } from './registry.js'
 
 const repository = fileURLToPath(new URL('../../..', import.meta.url))

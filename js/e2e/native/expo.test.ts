@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { copyFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, inject, it } from 'vitest'
-import { LONG } from '../../test/settings.js'
+import { LONG } from '../../test/support/settings.js'
 import { installApplication } from '../locked.js'
 import { copyStarter } from './metro.js'
 

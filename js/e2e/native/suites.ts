@@ -1,7 +1,7 @@
 // Gives a unit suite the entries of Metro's bundle in place of the sources.
 import { vi } from 'vitest'
-import { generator } from '../../test/random.js'
-import { testSeed } from '../../test/seed.js'
+import { generator } from '../../test/support/random.js'
+import { testSeed } from '../../test/support/seed.js'
 import { runBundle } from './bundle.js'
 
 const AppState = { currentState: 'active', addEventListener: () => ({ remove() {} }) }

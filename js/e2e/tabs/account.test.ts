@@ -4,7 +4,7 @@ import type { Tabs } from '../fixtures/tabs.js'
 import { type DemoServer, until } from '../server.js'
 import { Chromium, type Tab } from './chromium.js'
 import { type Rung, seen, startServer, World } from './world.js'
-import { matrix } from '../../test/settings.js'
+import { matrix } from '../../test/support/settings.js'
 
 declare const window: { readonly tabs: Tabs } & Window
 

@@ -3,7 +3,7 @@ import type { Tabs } from '../fixtures/tabs.js'
 import { type DemoServer, until } from '../server.js'
 import { Chromium, type Tab } from './chromium.js'
 import { figure, LONG, quantile, seen, startServer, World } from './world.js'
-import { expectFast, matrix, SPEED } from '../../test/settings.js'
+import { expectFast, matrix, SPEED } from '../../test/support/settings.js'
 
 declare const window: { readonly tabs: Tabs }
 

@@ -4,7 +4,7 @@ import type { Tabs } from '../fixtures/tabs.js'
 import { type DemoServer, until } from '../server.js'
 import { Chromium, Tab } from './chromium.js'
 import { LONG, type Rung, seen, startServer, World } from './world.js'
-import { matrix, testSeed } from '../../test/settings.js'
+import { matrix, testSeed } from '../../test/support/settings.js'
 
 declare const window: { readonly tabs: Tabs } & Window
 

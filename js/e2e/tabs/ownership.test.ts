@@ -3,7 +3,7 @@ import type { Tabs } from '../fixtures/tabs.js'
 import { type DemoServer, until } from '../server.js'
 import { Chromium, Tab } from './chromium.js'
 import { LONG, type Rung, seen, snapshot, startServer, World } from './world.js'
-import { deadline, matrix } from '../../test/settings.js'
+import { deadline, matrix } from '../../test/support/settings.js'
 
 declare const window: { readonly tabs: Tabs; failing: boolean } & Window
 

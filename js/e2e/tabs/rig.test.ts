@@ -3,7 +3,7 @@ import { type DemoServer, until } from '../server.js'
 import { Chromium } from './chromium.js'
 import { page, Site } from './site.js'
 import { startServer } from './world.js'
-import { expectFast } from '../../test/settings.js'
+import { expectFast } from '../../test/support/settings.js'
 
 // What the suites of this folder rest on: were the rig to keep tabs awake or out of the cache, they
 // would pass and show nothing.

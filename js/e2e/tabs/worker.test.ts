@@ -3,7 +3,7 @@ import type { Tabs } from '../fixtures/tabs.js'
 import { type DemoServer, until } from '../server.js'
 import { Chromium } from './chromium.js'
 import { bundled, snapshot, startServer, World } from './world.js'
-import { deadline, expectFast, matrix } from '../../test/settings.js'
+import { deadline, expectFast, matrix } from '../../test/support/settings.js'
 
 declare const window: { readonly tabs: Tabs } & Window
 

@@ -7,7 +7,7 @@ import type { Seen, Setup, Tabs } from '../fixtures/tabs.js'
 import { bundle, page, Site } from './site.js'
 import type { Witness } from './witness.js'
 
-export { LONG } from '../../test/settings.js'
+export { LONG } from '../../test/support/settings.js'
 
 declare const window: { readonly tabs: Tabs }
 

@@ -1,8 +1,8 @@
 import type { ChannelContext } from '../channel/publisher.js'
-import type { Subscriber } from '../subscription/context.js'
+import type { MutationRef, Writing } from '../mutation/types.js'
 import type { QueryPlugin, SharedQuery } from '../query/query.js'
 import type { QueryState } from '../query/state.js'
-import type { MutationRef, Writing } from '../mutation/types.js'
+import type { Subscriber } from '../subscription/context.js'
 
 /** What `tidewire/local` adds to a client. */
 export interface ClientPlugin extends QueryPlugin {

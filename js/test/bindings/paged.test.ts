@@ -9,7 +9,7 @@ import * as react from '../../src/bindings/react.js'
 import * as solid from '../../src/bindings/solid.js'
 import * as vue from '../../src/bindings/vue.js'
 import { defineQuery, type InitialRows, type PagedState, paginate } from '../../src/index.js'
-import { World } from '../fake.js'
+import { World } from '../support/fake.js'
 
 type Row = { id: number }
 const chat = defineQuery<{ from?: object; reverse?: boolean }, Row>('chat')

@@ -8,8 +8,8 @@ import type { StreamHook, StreamHookOptions } from '../../../src/bindings/stream
 import { createTestClient } from '../../../src/testing/index.js'
 import type { RecordRef } from '../../../src/definitions/tx.js'
 import type { DocumentState } from '../../../src/integrations/yjs/index.js'
-import { type FakeSocket, settle, snapshot, World } from '../../fake.js'
-import { type Card, Table } from '../../table.js'
+import { type FakeSocket, settle, snapshot, World } from '../../support/fake.js'
+import { type Card, Table } from '../../support/table.js'
 
 type Get<T> = () => T
 
