@@ -4,8 +4,9 @@ import type { LinkedClient } from '../../src/client/client.js'
 import { defineMutation } from '../../src/index.js'
 import { type Columns, local } from '../../src/local/index.js'
 import { WITHDRAWN } from '../../src/query/list.js'
-import { Device, endFakeTimers, type Filter, type Issue, issues, shapeOf, type Tab } from '../support/device.js'
+import { Device, endFakeTimers, type Issue, issues, type Tab } from '../support/device.js'
 import { settle } from '../support/fake.js'
+import { type Served, sentBy, serveByHand, watch } from '../support/served.js'
 import { sumOf } from '../support/table.js'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -17,55 +18,6 @@ const add = defineMutation<Columns>('addIssue', {
 const other = defineMutation<Columns>('other')
 const row = (id: number, state = 0): Issue => ({ id, project: 0, state, version: 0 })
 const SECRET = 987_654
-
-type Frame = Columns & { type: string }
-
-/** Records the status and the keys that a list shows, with `new` for a temporary one. */
-function watch(tab: Tab, filter: Filter = {}): string[] {
-  const states: string[] = []
-  tab.client.query(issues(filter)).subscribe(({ status, rows }) => {
-    const state = [status, ...rows.map(({ id }) => (typeof id === 'string' ? 'new' : id))].join(' ')
-    if (state !== states.at(-1)) states.push(state)
-  })
-  return states
-}
-
-const sentBy = (tab: Tab, type: string) =>
-  tab.world.sockets.flatMap(({ sent }) => sent).filter((frame) => frame.type === type)
-
-/** Opens a query whose frames the test sends. */
-async function serveByHand(tab: Tab) {
-  tab.network = 'silent'
-  const states = watch(tab, { project: 0 })
-  await settle()
-  const { socket } = tab.world
-  const sid = sentBy(tab, 'subscribe').at(-1)?.sid
-  let version = 0
-  const send = (frame: Frame) => socket.reply({ qid: 'q', ...frame })
-  function change(rows: Issue[], frame: Frame): void {
-    version++
-    send({ version, sum: sumOf(rows), ...frame })
-  }
-  send({ type: 'subscribed', sid, shape: shapeOf({ project: 0 }) })
-  return {
-    states,
-    reply: (frame: Frame) => send({ sid, ...frame }),
-    snapshot: (rows: Issue[], more = {}) => change(rows, { type: 'snapshot', epoch: 'e', key: ['id'], rows, ...more }),
-    patch: (rows: Issue[], op: object) => change(rows, { type: 'patch', ops: [op] }),
-    reached() {
-      const lists = Object.fromEntries(
-        ['q', ...tab.subscriptions.keys()].map((qid) => [qid, { offset: 1, epoch: 'e' }]),
-      )
-      socket.reply({ type: 'reached', id: sentBy(tab, 'reach').at(-1)?.id, lists })
-    },
-    async found(data = {}) {
-      await vi.advanceTimersByTimeAsync(150)
-      socket.reply({ type: 'found', id: sentBy(tab, 'lookup').at(-1)?.id, data })
-      await settle()
-    },
-  }
-}
-type Served = Awaited<ReturnType<typeof serveByHand>>
 
 describe.each([false, true])('with instant: %s', (instant) => {
   async function start() {
