@@ -14,7 +14,8 @@ import type { MutationRef } from '../mutation/types.js'
 import { abortReason, hasOneUser } from '../util/platform.js'
 import { canonical } from '../util/checksum.js'
 import { createHub, type Hub } from '../query/hub.js'
-import { createSharedQuery, type SharedQuery } from '../query/query.js'
+import { createSharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 import type { QueryState } from '../query/state.js'
 import { spellInput } from '../query/spelling.js'
 import type { BackoffOptions } from '../util/backoff.js'
@@ -216,7 +217,8 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       return core._channel(typeof ref === 'string' ? ref : ref.channel) as never
     },
     query(ref, { initial } = {}) {
-      const { query, input = {}, shape, fingerprint, template, reserved, _names }: QueryRef<unknown> = typeof ref === 'string' ? { query: ref } : ref
+      const definition: QueryRef<unknown> = typeof ref === 'string' ? { query: ref } : ref
+      const { query, input = {}, reserved, _names } = definition
       let text = '{}'
       let invalid: TidewireError | undefined
       try {
@@ -229,9 +231,7 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       const key = canonical([query, spelled, !invalid])
       const preloaded = invalid ? undefined : context.findPreloaded?.(query, spelled)
       const one = preloaded ?? core._shared(key, () => createSharedQuery(context, hub, query, JSON.parse(key)[1], invalid))
-      one._declared ??= shape
-      one._fingerprint ??= fingerprint
-      if (template !== undefined) one._template = template
+      one._define(definition)
       if (initial && belongsTo(initial, connection._person)) one._begin(_names?.initial(initial) ?? initial)
       context.plugin?.onQueryRequested(one)
       return (_names?.view(one) ?? one) as never

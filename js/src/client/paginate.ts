@@ -1,5 +1,5 @@
 import type { AnyRow, QueryRef } from '../definitions/definitions.js'
-import type { SharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 import type { QueryState } from '../query/state.js'
 import type { TidewireError } from '../util/error.js'
 import { createStore, type Observable } from '../util/observable.js'

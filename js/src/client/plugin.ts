@@ -1,6 +1,6 @@
 import type { ChannelContext } from '../channel/publisher.js'
 import type { MutationRef, Writing } from '../mutation/types.js'
-import type { QueryPlugin, SharedQuery } from '../query/query.js'
+import type { QueryPlugin, SharedQuery } from '../query/shared-query.js'
 import type { QueryState } from '../query/state.js'
 import type { Subscriber } from '../subscription/context.js'
 

@@ -1,6 +1,6 @@
 /** Where the window of a paginated query stands, and where it goes next. */
 import type { AnyRow } from '../definitions/definitions.js'
-import type { SharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 
 /** The inputs that choose a window. Its rows come in reverse order if `reverse` is set. */
 export interface Position {

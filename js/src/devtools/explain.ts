@@ -7,7 +7,7 @@ import { type Obstacle, prove } from '../local/selection.js'
 import type { Store } from '../local/store.js'
 import { bind } from '../local/template.js'
 import type { Shape } from '../protocol/frames.js'
-import type { SharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 
 const OBSTACLES: Readonly<Record<Obstacle, string>> = {
   rules: 'has access rules of its own',
@@ -45,7 +45,7 @@ function explainInput({ _template: template, _declared }: SharedQuery, input: Co
 /** Says, for each held result of the entity, why it does not give the rows of a shape. */
 function explainSources(shape: Shape, store: Store): string {
   if (fixedKeys(shape)) return 'No held result has this record with the columns that the query needs.'
-  const sources = store._results._sources(shape.of).map(({ _query }) => _query as SharedQuery)
+  const sources = store._results._sources(shape.of).map(({ _query }) => _query)
   const lists = sources.filter(({ _shape }) => _shape?.of === shape.of)
   if (!lists.length) return `No list of ${shape.of} is held.`
   const isOpaque = conjunctsOf(shape).some(({ _columns }) => !_columns)

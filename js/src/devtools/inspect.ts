@@ -5,7 +5,7 @@ import { createStore, type Observable } from '../util/observable.js'
 import type { Columns } from '../definitions/tx.js'
 import type { FailedWrite, Write } from '../local/write.js'
 import { canonical } from '../util/checksum.js'
-import { queriesOf, type SharedQuery } from '../query/query.js'
+import { queriesOf, type SharedQuery } from '../query/shared-query.js'
 import type { ConnectionState } from '../connection/state.js'
 import { explain } from './explain.js'
 
@@ -118,7 +118,7 @@ function createInspector(client: LinkedClient) {
   /** Returns why a query had no local answer. The reason stays once the server has answered. */
   function whyNotInstant(query: SharedQuery): string | undefined {
     const local = context.plugin as Local | undefined
-    if (query._provisional?.rows.length) reasons.delete(query)
+    if (query._overlay?._provisional?.rows.length) reasons.delete(query)
     else if (local?.instant && query._listening && query._lacksRows && query._status === 'loading') {
       reasons.set(query, explain(query, queriesOf(client), local._store))
     }

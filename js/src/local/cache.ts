@@ -1,7 +1,8 @@
 import type { LinkedClient } from '../client/client.js'
 import { canonical } from '../util/checksum.js'
 import { CORRECTED, digest, type List, WITHDRAWN } from '../query/list.js'
-import { queriesOf, type SharedQuery } from '../query/query.js'
+import { queriesOf, type SharedQuery } from '../query/shared-query.js'
+import { localOf } from './local-query.js'
 import { stringify } from './disk.js'
 import type { Keeper } from './keeper.js'
 import { addNews, corrected, type News } from './news.js'
@@ -62,7 +63,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
   /** A result as the device is to have it. */
   function cached(query: SharedQuery, list: List): CachedList {
     const { _shape: shape } = query
-    const deletions: News = new Map(results._within(query, [...omitted]).map((name) => [name, null]))
+    const deletions: News = new Map(results._within(localOf(query), [...omitted]).map((name) => [name, null]))
     const rows = shape && deletions.size ? corrected(shape, shape.params, list._rows, deletions) : list._rows
     return { ...whole(query, list), unaware: [overlay._awareUntil(), Date.now()], ...(rows !== list._rows && { rows, version: 0, epoch: CORRECTED }) }
   }
@@ -78,8 +79,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
     client._hub._together(() => {
       if (stored.definition === undefined) inherited.add(query)
       overlay._unaware.set(nameOf(query), stored.unaware ?? [0, Date.now()])
-      query._origin ??= stored.origin
-      query._begin(stored, stored.shape)
+      query._begin(stored, { shape: stored.shape, origin: stored.origin })
       // The page that left the handover may not have lived to store it.
       kept.set(query, from === 'storage' ? query._list : undefined)
       if (from === 'storage' && stored.definition !== undefined) newest.add(query._list as List)
@@ -111,12 +111,12 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
     }
   }
 
-  const holding = () => persisted().filter(({ _list, _withheld }) => _list && !_withheld)
+  const holding = () => persisted().filter((query) => query._list && !localOf(query)._withheld)
 
   /** The results that the device is to hold. One that is not live stays as it is stored. */
   function holdings(): Map<string, CachedList | undefined> | undefined {
     if (closed || keeper?._phase !== 'current') return undefined
-    return new Map(holding().map((query) => [nameOf(query), query._waiting || query._unvetted ? undefined : cached(query, query._list as List)]))
+    return new Map(holding().map((query) => [nameOf(query), query._waiting || localOf(query)._unvetted ? undefined : cached(query, query._list as List)]))
   }
 
   /** Deletes the results that the page no longer holds. Returns whether its set has changed. */
@@ -169,7 +169,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
       omitted = new Set(names)
       const changed = [...before, ...names].filter((name) => before.has(name) !== omitted.has(name))
       for (const query of persisted()) {
-        if (!query._waiting && kept.has(query) && results._within(query, changed).length) kept.set(query, undefined)
+        if (!query._waiting && kept.has(query) && results._within(localOf(query), changed).length) kept.set(query, undefined)
       }
     },
 
@@ -180,7 +180,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
       for (const query of persisted()) {
         const { _list: list, _waiting: waiting } = query
         const isWithdrawn = list?._epoch === WITHDRAWN
-        if (!list || (waiting && !isWithdrawn) || (query._unvetted && !isWithdrawn) || kept.get(query) === list) continue
+        if (!list || (waiting && !isWithdrawn) || (localOf(query)._unvetted && !isWithdrawn) || kept.get(query) === list) continue
         kept.set(query, list)
         left.delete(nameOf(query))
         inherited.delete(query)
@@ -248,7 +248,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
       let room = MAX_LEFT
       for (const query of persisted()) {
         // What a server has rendered may be another user's than the one who is known here.
-        if (!query._list || !kept.has(query) || query._withheld || (query._waiting && !knowsAll)) continue
+        if (!query._list || !kept.has(query) || localOf(query)._withheld || (query._waiting && !knowsAll)) continue
         const list = correctedList(nameOf(query), cached(query, query._list), unsettled)
         const text = list && stringify([nameOf(query), list])
         if (!text || text.length > room) continue

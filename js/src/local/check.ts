@@ -1,7 +1,7 @@
 import type { LinkedClient } from '../client/client.js'
 import { definedEntities, inDevelopment, reportMistake } from '../util/development.js'
 import { canonical } from '../util/checksum.js'
-import { queriesOf } from '../query/query.js'
+import { queriesOf } from '../query/shared-query.js'
 import type { Columns, RecordRef } from '../definitions/tx.js'
 import type { AnyOptions } from '../mutation/types.js'
 import { entitiesOf } from './conditions.js'

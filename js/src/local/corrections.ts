@@ -2,9 +2,10 @@ import { pick } from '../mutation/conflict.js'
 import { parseName } from '../mutation/keys.js'
 import type { WireRow } from '../protocol/frames.js'
 import { CORRECTED, type List, WITHDRAWN } from '../query/list.js'
-import type { SharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 import type { Definitions } from './definitions.js'
 import { type Level, nameIn } from './level-index.js'
+import { localOf } from './local-query.js'
 import { mayMove } from './membership.js'
 import { addNews, changesOf, corrected, type News } from './news.js'
 import { ANY_DENIED, anyOf, type Described, isOutdated, recordShapeOf } from './origins.js'
@@ -181,7 +182,8 @@ export class Corrections {
     const shape = recordShapeOf(result)
     if (!shape) return isOutdated(result, news) ? [] : rows
     const { _results: results } = this.#overlay._store
-    const holds = (name: string) => results._indexesOf(query, parseName(name).of).some((index) => index._get(name))
+    const holds = (name: string) =>
+      results._indexesOf(localOf(query), parseName(name).of).some((index) => index._get(name))
     if (!result.origin && news.size < rows.length && ![...news.keys()].some(holds)) return rows
     return corrected(shape, shape.params, rows, news)
   }

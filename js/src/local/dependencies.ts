@@ -1,5 +1,5 @@
 import { isTemporary, keep, parseName, renamed, temporaries } from '../mutation/keys.js'
-import type { SharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 import { TidewireError } from '../util/error.js'
 import type { Store } from './store.js'
 import type { Update } from './types.js'

@@ -1,8 +1,9 @@
 import type { RowsFrame, Shape } from '../protocol/frames.js'
 import { CORRECTED } from '../query/list.js'
-import type { SharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 import type { Arrivals } from './arrivals.js'
 import { entitiesOf } from './conditions.js'
+import { localOf } from './local-query.js'
 import type { Lookups } from './lookups.js'
 import { isEmptied } from './results.js'
 
@@ -38,7 +39,7 @@ export class FirstResults {
     this.#lookups._rowsAt = Date.now()
     if (!this.#isInDoubt(shape)) return
     this.#lookups._doubt()
-    query._unvetted = true
+    localOf(query)._unvetted = true
     this.#wait(query)
   }
 
@@ -48,34 +49,36 @@ export class FirstResults {
     this.#lookups._rowsAt = Date.now()
     // Several frames may share a replay, and the rows of this one must count as new.
     this.#arrivals._note()
+    const local = localOf(query)
     const isEmpty = frame.type === 'snapshot' && !('items' in frame) && !frame.rows.length
-    if (!isEmpty && query._deferred?.[0]?.qid === frame.qid) {
-      this.#append(query, query._deferred, frame)
+    if (!isEmpty && local._deferred?.[0]?.qid === frame.qid) {
+      this.#append(query, local._deferred, frame)
       return true
     }
-    query._deferred = undefined
-    const isFirst = frame.type === 'snapshot' && (query._waiting || isEmptied(query))
+    local._deferred = undefined
+    const isFirst = frame.type === 'snapshot' && (query._waiting || isEmptied(local))
     if (isEmpty || !isFirst || !this.#isInDoubt(query._shape)) return false
     this.#wait(query)
-    if (!query._list?._rows.length) query._deferred = [frame]
-    return !!query._deferred
+    if (!query._list?._rows.length) local._deferred = [frame]
+    return !!local._deferred
   }
 
   /** Shows the results that need wait no longer, and calls `released`. A replay must follow. */
   _release(released: () => void): void {
     for (const [query, question] of this.#waiting) {
-      const frames = query._deferred ?? []
+      const local = localOf(query)
+      const frames = local._deferred ?? []
       // Without a subscription there may be no lookup for long, and inserts must show.
-      if (!query._qid && query._waiting) query._unvetted = false
+      if (!query._qid && query._waiting) local._unvetted = false
       if (this.#isInDoubt(query._shape) && this.#lookups._awaits(question)) continue
       this.#waiting.delete(query)
-      query._deferred = undefined
-      query._inDoubt = false
-      query._unvetted = false
+      local._deferred = undefined
+      local._inDoubt = false
+      local._unvetted = false
       const [snapshot, ...later] = frames
       if (snapshot) {
         this.#give(query, snapshot)
-        this.#arrivals._restart(query)
+        this.#arrivals._restart(local)
       }
       for (const frame of later) query.onFrame(frame)
       query._show()
@@ -85,7 +88,7 @@ export class FirstResults {
 
   /** The user is leaving. The end of their writes must not bring their deferred rows to light. */
   _discard(): void {
-    for (const query of this.#waiting.keys()) query._deferred = undefined
+    for (const query of this.#waiting.keys()) localOf(query)._deferred = undefined
   }
 
   /** With too many frames, a query goes on as one that resumes from no rows. */
@@ -94,7 +97,7 @@ export class FirstResults {
     this.#bytes.set(frames, bytes)
     frames.push(frame)
     if (bytes < MAX_DEFERRED_BYTES) return
-    query._deferred = undefined
+    localOf(query)._deferred = undefined
     query._replace({ version: 0, epoch: CORRECTED, key: [], rows: [], sum: '' })
     this.#arrivals._note()
     this.#wait(query)
@@ -108,7 +111,7 @@ export class FirstResults {
   }
 
   #wait(query: SharedQuery): void {
-    query._inDoubt = true
+    localOf(query)._inDoubt = true
     this.#waiting.set(query, this.#lookups._next)
   }
 

@@ -1,7 +1,8 @@
 import type { LinkedClient } from '../client/client.js'
 import type { ServerFrame } from '../protocol/frames.js'
-import type { SharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 import { createTimer } from '../util/timer.js'
+import { localOf } from './local-query.js'
 import type { Store } from './store.js'
 import type { InstantOptions } from './types.js'
 
@@ -94,10 +95,11 @@ export class Keeper {
       const { _waiting: waiting, _kept: kept, _listening: listening } = query
       if (!kept) this.#kept.delete(query)
       const isBehind = query._status === 'refused' || (this._phase === 'current' && !(listening && query._qid))
-      query._withheld = waiting && (query._withheld || isBehind)
+      const local = localOf(query)
+      local._withheld = waiting && (local._withheld || isBehind)
       if (waiting && !kept && !listening && query._status === 'idle' && this.#openedAt.has(query)) this.#drop(query)
       // Indexing a result when it arrives leaves only a lookup for the click.
-      else if (query._shape) this.#store._results._indexesOf(query, query._shape.of)
+      else if (query._shape) this.#store._results._indexesOf(local, query._shape.of)
     }
   }
 
@@ -112,7 +114,7 @@ export class Keeper {
 
   #drop(query: SharedQuery): void {
     this.#openedAt.delete(query)
-    this.#store._drop(query)
+    this.#store._drop(localOf(query))
     query._forget()
   }
 

@@ -11,7 +11,7 @@ import { copyInput, resultOf, underway } from '../mutation/writing.js'
 import type { RowsFrame, ServerFrame } from '../protocol/frames.js'
 import { sameIdentity } from '../protocol/identity.js'
 import { WITHDRAWN } from '../query/list.js'
-import { queriesOf, type SharedQuery } from '../query/query.js'
+import { type QueryOverlay, queriesOf, type ResetReason, type SharedQuery } from '../query/shared-query.js'
 import type { QueryState } from '../query/state.js'
 import type { Observable } from '../util/observable.js'
 import { IS_NATIVE, isHidden, onLeave } from '../util/platform.js'
@@ -26,6 +26,7 @@ import { FirstResults } from './first-results.js'
 import { type Author, Identity } from './identity.js'
 import { Keeper } from './keeper.js'
 import { hasWaitingWrites } from './leftovers.js'
+import { localOf } from './local-query.js'
 import { lookalikesOf } from './lookalikes.js'
 import { OnceWrites } from './once.js'
 import { Overlay } from './overlay.js'
@@ -173,10 +174,18 @@ class LocalClient implements Local {
     for (const check of this.#reads) this.#client._hub._tell(check)
   }
 
+  overlayOf(query: SharedQuery): QueryOverlay {
+    return localOf(query)
+  }
+
+  onReset(query: SharedQuery, reason: ResetReason): void {
+    localOf(query).reset(reason)
+  }
+
   whenComplete(query: SharedQuery, done: () => void): void {
     const { _awaited: awaited } = this._store._arrivals
     // Later rows do not count, because in a busy table some always wait.
-    const names = this._store._results._within(query, [...awaited])
+    const names = this._store._results._within(localOf(query), [...awaited])
     const check = () => {
       if (names.some((name) => awaited.has(name))) return
       this.#reads.delete(check)
@@ -189,7 +198,7 @@ class LocalClient implements Local {
   onQueryRequested(query: SharedQuery): void {
     if (!this.instant || query._listening) return
     this.#persistence._check(query)
-    if (!query._lacksRows || query._provisional) return
+    if (!query._lacksRows || localOf(query)._provisional) return
     this.#opening = query
     this.#client._hub._together(() => {})
     this.#opening = undefined

@@ -10,17 +10,18 @@ import { createReach, type Reach } from '../mutation/reach.js'
 import type { Answer, AnsweredRecord } from '../mutation/request.js'
 import { TEMPORARY } from '../mutation/temporary.js'
 import type { AnyOptions } from '../mutation/types.js'
-import { queriesOf } from '../query/query.js'
+import { queriesOf } from '../query/shared-query.js'
 import { createTimer } from '../util/timer.js'
 import type { Unnamed } from './arrivals.js'
 import type { Definitions } from './definitions.js'
+import { localOf } from './local-query.js'
 import { lookalikesOf, unnamedRecords } from './lookalikes.js'
 import { inserts, isStuck, Lookups } from './lookups.js'
 import { named } from './named.js'
 import { NewRows } from './new-rows.js'
 import { withSiblings } from './siblings.js'
 import { Steps } from './steps.js'
-import { type Listed, Store, type StoreTx, type Touch } from './store.js'
+import { Store, type StoreTx, type Touch } from './store.js'
 import type { Period } from './stored-list.js'
 import type { Update } from './types.js'
 import type { Write } from './write.js'
@@ -61,7 +62,7 @@ export class Overlay {
     this.#definitions = definitions
     // In a busy table, waits end all the time. Their replays are throttled like those of patches.
     const replay = () => client._hub._together(() => {})
-    this._store = new Store((call) => client._each((one) => call(one as Listed)), replay)
+    this._store = new Store((call) => queriesOf(client).map(localOf).forEach(call), replay)
     this._lookups = new Lookups(client._context.connection, this._updates, replay)
     this._store._arrivals._lookups = this._lookups
     this.#marksPending = marksPending

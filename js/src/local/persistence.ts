@@ -1,7 +1,7 @@
 import type { LinkedClient } from '../client/client.js'
 import { sameIdentity } from '../protocol/identity.js'
 import type { List } from '../query/list.js'
-import { queriesOf, type SharedQuery } from '../query/query.js'
+import { queriesOf, type SharedQuery } from '../query/shared-query.js'
 import { isHidden, onLeave, onVisibilityChange } from '../util/platform.js'
 import { createCache } from './cache.js'
 import { kept, recalled } from './disk.js'

@@ -8,7 +8,7 @@
 import { type Client, type LinkedClient, theClient } from '../client/client.js'
 import type { QueryRef } from '../definitions/definitions.js'
 import type { Columns } from '../definitions/tx.js'
-import { queriesOf, type SharedQuery } from '../query/query.js'
+import { queriesOf, type SharedQuery } from '../query/shared-query.js'
 import { canonical } from '../util/checksum.js'
 import type { Unsubscribe } from '../util/dispose.js'
 import { limitOf } from './template.js'

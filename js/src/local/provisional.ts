@@ -3,12 +3,13 @@ import { pick } from '../mutation/conflict.js'
 import { renamed } from '../mutation/keys.js'
 import type { Shape, WireRow } from '../protocol/frames.js'
 import { idOf } from '../query/included.js'
-import type { SharedQuery } from '../query/query.js'
+import type { ProvisionalAnswer, SharedQuery } from '../query/shared-query.js'
 import { canonical } from '../util/checksum.js'
 import { createTimer } from '../util/timer.js'
 import { entitiesOf } from './conditions.js'
 import { sameJoined } from './join.js'
 import { nameIn } from './level-index.js'
+import { localOf } from './local-query.js'
 import { sameRows } from './record-set.js'
 import { matching, ownColumns, proven, type Selection } from './selection.js'
 import type { Store } from './store.js'
@@ -73,7 +74,7 @@ export class ProvisionalAnswers {
 
   #withdraw(query: SharedQuery): void {
     this.#work.delete(query)
-    query._answer(undefined)
+    localOf(query).answer(undefined)
   }
 
   #shapeOf(query: SharedQuery, queries: readonly SharedQuery[], guesses: boolean): Shape | undefined {
@@ -94,13 +95,13 @@ export class ProvisionalAnswers {
 
   #answer(query: SharedQuery, queries: readonly SharedQuery[], offline: boolean): void {
     let work = this.#work.get(query)
-    const shown = query._provisional?.rows ?? NONE
+    const shown = localOf(query)._provisional?.rows ?? NONE
     const guesses = offline || query._overdue || (!!work?._guesses && shown.length > 0)
     const bound = this.#shapeOf(query, queries, guesses)
     const nothing = this.#instant && offline ? { rows: NONE } : undefined
     if (!bound) {
       this.#work.delete(query)
-      query._answer(nothing)
+      localOf(query).answer(nothing)
       return
     }
     // The compiled condition belongs to the shape object.
@@ -111,7 +112,7 @@ export class ProvisionalAnswers {
       this.#work.set(query, work)
     }
     if (!work._selection) {
-      if (!shown.length) query._answer(nothing)
+      if (!shown.length) localOf(query).answer(nothing)
       return
     }
     // Rows that are shown must change in the same notification as their source.
@@ -121,12 +122,12 @@ export class ProvisionalAnswers {
       return
     }
     work._selection = undefined
-    query._answer(found.length ? this.#complete(query, shape, found) : nothing)
+    localOf(query).answer(found.length ? this.#complete(query, shape, found) : nothing)
   }
 
   /** Gives selected rows their includes. Whatever is unchanged keeps its object. */
-  #complete(query: SharedQuery, shape: Shape, found: readonly Columns[]): SharedQuery['_provisional'] {
-    const { rows: shown = NONE, unknown: named = [] } = query._provisional ?? {}
+  #complete(query: SharedQuery, shape: Shape, found: readonly Columns[]): ProvisionalAnswer {
+    const { rows: shown = NONE, unknown: named = [] } = localOf(query)._provisional ?? {}
     const before = new Map(shown.map((row) => [nameIn(shape, row), row]))
     const columns = ownColumns(shape)
     const plain = found.map((row) => Object.freeze(pick(row, columns)))

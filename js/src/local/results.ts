@@ -4,8 +4,10 @@ import { entitiesOf } from './conditions.js'
 import { indexesFor, type LevelIndex } from './level-index.js'
 import { cached, same } from './record-set.js'
 
-/** A live query, as far as optimistic updates need it. */
+/** A live query, as far as optimistic updates need it. `localOf` returns that of a query. */
 export interface Listed {
+  /** Keeps a `SharedQuery` from passing for one, which would let the store assign to it. */
+  readonly _sid?: never
   readonly name?: string
   readonly _shape?: Shape | undefined
   readonly _origin?: Origin | undefined

@@ -4,12 +4,12 @@ import type { Columns, RecordId } from '../definitions/tx.js'
 import { nameOf } from '../mutation/keys.js'
 import type { Shape } from '../protocol/frames.js'
 import { CORRECTED } from '../query/list.js'
-import type { SharedQuery } from '../query/query.js'
 import { type Conjunct, conjunctsOf, contains, fixedKeys, remaining } from './conjuncts.js'
 import { type Comparison, guessOrder } from './guess.js'
 import { nameIn } from './level-index.js'
 import { includeKey } from './news.js'
 import { same } from './record-set.js'
+import type { Listed } from './results.js'
 import type { Store } from './store.js'
 
 /** A scan can be interrupted after this many rows. */
@@ -98,7 +98,7 @@ interface Proof {
 export type Obstacle = 'rules' | 'tests' | 'columns' | 'limit'
 
 /** Returns how a source answers a query, or why it does not. */
-export function prove(shape: Shape, source: SharedQuery): Proof | Obstacle {
+export function prove(shape: Shape, source: Listed): Proof | Obstacle {
   const { _shape: held, _list: list } = source
   if (!list || held?.of !== shape.of) return 'columns'
   if (held.policy || held.restricted) return 'rules'
@@ -124,7 +124,7 @@ export function prove(shape: Shape, source: SharedQuery): Proof | Obstacle {
 export function* proven(store: Store, shape: Shape): Selection {
   const keys = fixedKeys(shape)
   if (keys) return keys.flatMap<Columns>((id) => lookUp(store, shape, id) ?? []).slice(0, 1)
-  const attempts = store._results._sources(shape.of).map(({ _query }) => prove(shape, _query as SharedQuery))
+  const attempts = store._results._sources(shape.of).map(({ _query }) => prove(shape, _query))
   const proofs = attempts.filter((attempt) => typeof attempt === 'object')
   const size = sizeOf(shape)
   let longest: readonly Columns[] = []

@@ -517,8 +517,7 @@ export class Store implements Records {
     this._results._clear()
     this.#loose.clear()
     this.#entities.clear()
-    // Channels are among them.
-    this.#each((query) => 'drifts' in query && this._drop(query))
+    this.#each((query) => this._drop(query))
   }
 
   /** Forgets all that was derived from a query's result. */

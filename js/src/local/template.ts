@@ -3,7 +3,7 @@
 import type { Columns } from '../definitions/tx.js'
 import type { Predicate } from '../match/index.js'
 import type { Shape } from '../protocol/frames.js'
-import type { SharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 import { choicesOf, FILTER_PARAM, filtered, sorted } from './choices.js'
 import { leavesOf, mapLeaves, readsOf } from './conditions.js'
 import { same } from './record-set.js'

@@ -2,7 +2,7 @@
 
 import type { Columns } from '../definitions/tx.js'
 import type { Shape } from '../protocol/frames.js'
-import { type QueryHost, queriesOf } from '../query/query.js'
+import { type QueryHost, queriesOf } from '../query/shared-query.js'
 import { attempt } from '../util/observable.js'
 import { isSupplied } from './declared.js'
 import { orm } from './orm-hooks.js'

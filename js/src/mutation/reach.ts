@@ -1,4 +1,4 @@
-import { queriesOf, type QueryHost, type SharedQuery } from '../query/query.js'
+import { queriesOf, type QueryHost, type SharedQuery } from '../query/shared-query.js'
 import type { HubQuery } from '../query/hub.js'
 import type { Position, ServerFrame } from '../protocol/frames.js'
 import { createTimer } from '../util/timer.js'
@@ -25,7 +25,7 @@ export function createReach(client: QueryHost, answered: () => void) {
 
   /** The lists that somebody looks at, and that the server has not refused. */
   function used(): SharedQuery[] {
-    return queriesOf(client).filter((query) => !query._blocked && !(query._catchUp && query._unused()) && !/idle|refused/.test(query.getSnapshot().status))
+    return queriesOf(client).filter((query) => !query._blocked && !(query._overlay?._catchUp && query._unused()) && !/idle|refused/.test(query.getSnapshot().status))
   }
 
   function ask(): void {
@@ -93,7 +93,7 @@ export function createReach(client: QueryHost, answered: () => void) {
       if (!lists || answer < question) return false
       for (const query of all) {
         const { _qid: qid = '', _list: list, _waiting: waiting } = query
-        if (waiting || !list || query._inDoubt) return false
+        if (waiting || !list || query._overlay?._inDoubt) return false
         const at = lists[qid]
         if (at && at.epoch === list._epoch && list._version < at.offset) return false
         if (!at && unnamed < 3) {

@@ -1,7 +1,7 @@
 import type { Columns, RecordId, Tx } from '../definitions/tx.js'
 import { type Fingerprint, sameIdentity } from '../protocol/identity.js'
 import { includedIn } from '../query/included.js'
-import { type QueryHost, queriesOf } from '../query/query.js'
+import { type QueryHost, queriesOf } from '../query/shared-query.js'
 import { canonical } from '../util/checksum.js'
 import { withBigints } from './bigints.js'
 import { comparedColumns, pick, withConflicts } from './conflict.js'

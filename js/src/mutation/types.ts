@@ -1,6 +1,6 @@
 import type { RowCodec } from '../definitions/definitions.js'
 import type { Before, Columns, Conflict, GivenId, Tx } from '../definitions/tx.js'
-import type { QueryHost } from '../query/query.js'
+import type { QueryHost } from '../query/shared-query.js'
 import type { ErrorDetails } from '../util/error.js'
 import type { DeclaredStep, DeclaredWrite } from './declared.js'
 import type { InputRule } from './input-values.js'

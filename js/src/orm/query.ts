@@ -1,7 +1,7 @@
 /** The translation of one query. Its subscription and its stored results keep the server's rows. */
 import type { AnyRow, InitialRows, QueryInput } from '../definitions/definitions.js'
 import { digest, fromSnapshot } from '../query/list.js'
-import type { SharedQuery } from '../query/query.js'
+import type { SharedQuery } from '../query/shared-query.js'
 import type { QueryState } from '../query/state.js'
 import { Codec, cached, type Names } from './codec.js'
 import { viewOf } from './view.js'

@@ -1,26 +1,25 @@
-import type { Context, Host } from '../subscription/context.js'
-import type { Hub, HubPlugin } from './hub.js'
-import type { AnyRow, InitialRows, QueryRef } from '../definitions/definitions.js'
+import type { Context } from '../subscription/context.js'
+import type { Hub } from './hub.js'
+import type { AnyRow, InitialRows } from '../definitions/definitions.js'
 import { TidewireError } from '../util/error.js'
 import { createHold, type Standing } from '../subscription/lifecycle.js'
 import { createStore, disposer } from '../util/observable.js'
 import { createRepair } from '../subscription/repair.js'
-import { decode, type Origin, type PartFrame, type RowsFrame, type ServerFrame, type Shape } from '../protocol/frames.js'
+import { decode, type PartFrame, type RowsFrame, type ServerFrame } from '../protocol/frames.js'
 import { withPart } from '../protocol/parts.js'
 import type { Entry } from '../connection/queue.js'
 import { createTimer } from '../util/timer.js'
 import { canonical } from '../util/checksum.js'
 import { CORRECTED, digest, fromItems, fromSnapshot, type List, patched, shortSums, WITHDRAWN } from './list.js'
+import type { QueryPlugin, SharedQuery } from './shared-query.js'
 import type { QueryState } from './state.js'
 
 const NONE: QueryState<AnyRow>['rows'] = []
 /** Without an answer for this long, the network may be dropping packets. */
 const OVERDUE_MS = 1000
 
-type Provisional = Pick<QueryState<AnyRow>, 'rows' | 'unknown'>
-
 /** The one implementation of a live query. The hub hands it frames while it is in use. */
-export function createSharedQuery(context: QueryContext, hub: Hub, name: string, input: unknown, invalid?: TidewireError) {
+export function createSharedQuery(context: QueryContext, hub: Hub, name: string, input: unknown, invalid?: TidewireError): SharedQuery {
   const { connection } = context
   const { _queue: queue } = connection
   // Always the same: so the server handles an unsubscribe and what follows it in order.
@@ -75,18 +74,18 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
   }
 
   function show(): void {
-    if (!self._lacksRows) self._provisional = undefined
+    const { _overlay: overlay } = self
     if (!waiting || !listening) {
       patience._clear()
       self._overdue = false
     }
-    const standing: Standing = denial && !waiting ? { status: 'refused', error: denial } : hold._standing(!waiting && !stale && !self._inDoubt, followed)
-    const { _provisional: answer } = self
+    const standing: Standing = denial && !waiting ? { status: 'refused', error: denial } : hold._standing(!waiting && !stale && !overlay?._inDoubt, followed)
+    const answer = self._lacksRows ? overlay?._provisional : undefined
     const status = answer?.rows.length && standing.status === 'loading' ? 'stale' : standing.status
     const error = status === 'loading' && self._lacksRows && connection._outage
     const outage = error && { error }
     if (answer && status !== 'refused') store._set({ status, ...outage, ...answer, provisional: true })
-    else store._set({ ...standing, ...outage, rows: list ? (self._shown ?? list._rows) : NONE })
+    else store._set({ ...standing, ...outage, rows: list ? (overlay?._shown ?? list._rows) : NONE })
   }
 
   /**
@@ -134,7 +133,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
   }
 
   function overdue(): void {
-    if (!self._expectsAnswer() || self._deferred) return
+    if (!self._expectsAnswer() || self._overlay?._deferred) return
     // On a slow link, the reply to a probe would wait behind a snapshot that is on its way.
     if (!hub._isReceiving()) connection._probe()
     hub._together(() => {
@@ -146,7 +145,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
   function cut(): void {
     repair._reset()
     self._qid = parts = offered = undefined
-    self._deferred = undefined
+    context.plugin?.onReset(self, 'unsubscribed')
     waiting = true
   }
 
@@ -196,44 +195,33 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
     show()
   }
 
-  const self = {
+  const self: OwnQuery = {
     name,
     _input: input,
     _sid: sid,
     drifts: 0,
-    _qid: undefined as string | undefined,
-    /** What the server says of its rows, for who predicts them. */
-    _shape: undefined as Shape | undefined,
-    _origin: undefined as Origin | undefined,
-    /** The size of its window by the rows that a server has read, until there is a shape. */
-    _window: undefined as number | undefined,
-    /** What is shown instead of the rows of the server. */
-    _shown: undefined as QueryState<AnyRow>['rows'] | undefined,
-    /** The shape and the template in its definition. */
-    _declared: undefined as Shape | undefined,
-    _template: undefined as QueryRef['template'],
-    /** The server's fingerprint of its definition. */
-    _served: undefined as string | undefined,
-    /** The rows that were selected from other results, while it has none. */
-    _provisional: undefined as Provisional | undefined,
-    _answer(answer: Provisional | undefined): void {
-      if (answer === self._provisional) return
-      self._provisional = answer
-      show()
+    _qid: undefined,
+    _shape: undefined,
+    _origin: undefined,
+    _window: undefined,
+    _declared: undefined,
+    _template: undefined,
+    _fingerprint: undefined,
+    _served: undefined,
+    _kept: false,
+    _overdue: false,
+    _blocked: false,
+    get _overlay() {
+      return context.plugin?.overlayOf(self)
     },
     get _lacksRows(): boolean {
       return !list || (list._epoch === CORRECTED && !list._rows.length)
     },
-    /** Its rows are not offered to other queries. */
-    _withheld: false,
-    /** Its result waits for the key of an insert: see `local/first-results.ts`. */
-    _inDoubt: false,
-    /** While in doubt: the frames that it has yet to take, a snapshot first. */
-    _deferred: undefined as RowsFrame[] | undefined,
-    /** While in doubt: the rows that it already shows may have that of the insert. */
-    _unvetted: false,
-    /** It stays subscribed without a listener. */
-    _kept: false,
+    _define({ shape, fingerprint, template }) {
+      self._declared ??= shape
+      self._fingerprint ??= fingerprint
+      if (template !== undefined) self._template = template
+    },
     _keep(kept: boolean): void {
       self._kept = kept
       if (hold._level && kept !== spare && (kept || listening)) {
@@ -248,15 +236,8 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
     get _status(): Standing['status'] {
       return store.getSnapshot().status
     },
-    /** The fingerprint of the row type in its definition. */
-    _fingerprint: undefined as string | undefined,
-    /** It has waited a second for the server. */
-    _overdue: false,
     _expectsAnswer: (): boolean => waiting && listening > 0 && !self._blocked && store.getSnapshot().status !== 'refused',
-    /** Its input has a temporary key, so it is not subscribed yet. */
-    _blocked: false,
     _refuse: hold._refused,
-    /** A temporary key has been replaced. */
     _unblock(): void {
       if (!self._blocked) return
       hold._level = 0
@@ -266,26 +247,20 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
     _windowOf: (query: string, other: () => string): List | undefined =>
       query === name && self._shape?.page && listening && !waiting && other() === listName() ? list : undefined,
     _unused: () => waiting && !listening,
-    /** Applies the optimistic updates that were skipped while it was not in use. */
-    _catchUp: undefined as (() => void) | undefined,
     get _list(): List | undefined {
       return list
     },
-    /** Whether the list is not what the server has, as far as it has said. */
     get _waiting(): boolean {
       return waiting
     },
-    /** Whether a state has the rows that the server has, even if the server calls them stale. */
-    _arrived: ({ status }: QueryState<AnyRow>): boolean => status === 'live' || (status === 'stale' && !waiting && !self._inDoubt),
-    /** Calls `done` once no row that has arrived is hidden for a moment by `tidewire/local`. */
+    _arrived: ({ status }: QueryState<AnyRow>): boolean => status === 'live' || (status === 'stale' && !waiting && !self._overlay?._inDoubt),
     _whenWhole: (done: () => void): void => (context.plugin ? context.plugin.whenComplete(self, done) : done()),
     getSnapshot(): QueryState<AnyRow> {
       context.plugin?.beforeRead()
-      self._catchUp?.()
+      self._overlay?._catchUp?.()
       return store.getSnapshot()
     },
 
-    /** With `now`, the rows are `live` when they are no older than this call. */
     subscribe(run: (state: QueryState<AnyRow>) => void, now?: boolean): () => void {
       self.getSnapshot()
       if (waiting && !listening) patience._set(OVERDUE_MS, overdue)
@@ -306,19 +281,15 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
       })
     },
 
-    /**
-     * Begins with rows that a server has read, if there are none; or with those that the user saw
-     * last, which have a shape.
-     */
-    _begin(rows: InitialRows, shape?: Shape): void {
+    _begin(rows, { shape, origin } = {}) {
       if (list) return
       self._shape ??= shape
+      self._origin ??= origin
       self._window = rows.window
       followed = !!shape
       self._replace(rows)
     },
 
-    /** Takes other rows while it does not follow the server. */
     _replace(rows: InitialRows): void {
       list = fromSnapshot(rows, list)
       if (rows.epoch === CORRECTED) {
@@ -334,7 +305,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
 
     // An answer may have been lost. Asking again would restart one that is arriving in parts.
     onHeartbeat(): void {
-      if (!waiting || parts || self._deferred || !hold._level || store.getSnapshot().status === 'refused') return
+      if (!waiting || parts || self._overlay?._deferred || !hold._level || store.getSnapshot().status === 'refused') return
       leaving = 0
       ask()
     },
@@ -345,11 +316,9 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
       hold._lost()
     },
 
-    /** Another user has come: nothing of the one before stays. */
     _forget(): void {
       list = parts = offered = undefined
-      self._provisional = undefined
-      self._deferred = undefined
+      context.plugin?.onReset(self, 'forgotten')
       followed = afresh = false
       show()
     },
@@ -372,7 +341,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
           use(listening + hold._level > 0)
         } else if (frame.type === 'subscribed') {
           self._qid = frame.qid
-          self._deferred = undefined
+          context.plugin?.onReset(self, 'resubscribed')
           self._shape = frame.shape
           self._origin = frame.origin
           self._served = frame.fingerprint
@@ -392,7 +361,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
           // The server empties only the rows that it knows of.
           if (frame.code === 'TOPIC_FORBIDDEN') {
             list = fromSnapshot({ version: 0, epoch: WITHDRAWN, key: [], rows: [], sum: '' }, undefined)
-            self._shown = undefined
+            context.plugin?.onReset(self, 'forbidden')
             afresh = true
           }
           if (self._kept || askedAsSpare || 'spare' in frame) {
@@ -408,32 +377,9 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
   return self
 }
 
-export type SharedQuery = ReturnType<typeof createSharedQuery>
-
-/** The live queries that a client knows. */
-export function queriesOf(client: { _each(call: (one: object) => void): void }): SharedQuery[] {
-  const queries: SharedQuery[] = []
-  client._each((one) => 'drifts' in one && queries.push(one as SharedQuery))
-  return queries
-}
-
-/** How a plugin takes part in the life of a query. */
-export interface QueryPlugin extends HubPlugin {
-  /** Returns the input with real keys, or undefined while it has a temporary one. */
-  resolveInput(input: unknown): unknown
-  /** Returns true if the plugin delivers the frame later. */
-  deferFrame(query: SharedQuery, frame: RowsFrame): boolean
-  beforeRead(): void
-  /** The query has got its first listener, or lost its last. */
-  onListenersChanged(query: SharedQuery): void
-  /** Calls `done` once the plugin hides none of the query's rows. */
-  whenComplete(query: SharedQuery, done: () => void): void
-}
-
 interface QueryContext extends Context {
   readonly plugin?: QueryPlugin | undefined
 }
 
-export interface QueryHost extends Host {
-  readonly _hub: Hub
-}
+/** A query as its own implementation sees it. */
+type OwnQuery = { -readonly [Key in keyof SharedQuery]: SharedQuery[Key] }

@@ -6,7 +6,7 @@ import { createOutbox } from '../local/outbox.js'
 import type { LocalOptions } from '../local/types.js'
 import type { OutboxStorage, Outcome, Write } from '../local/write.js'
 import type { Shape } from '../protocol/frames.js'
-import { queriesOf } from '../query/query.js'
+import { queriesOf } from '../query/shared-query.js'
 import { TidewireError } from '../util/error.js'
 
 type Run = (mutation: string, input: unknown) => Promise<unknown>

@@ -5,7 +5,7 @@ import { conjunctsOf } from '../../src/local/conjuncts.js'
 import { guessOrder } from '../../src/local/guess.js'
 import { bind, borrow } from '../../src/local/template.js'
 import type { Shape } from '../../src/protocol/frames.js'
-import type { SharedQuery } from '../../src/query/query.js'
+import type { SharedQuery } from '../../src/query/shared-query.js'
 import { spellInput } from '../../src/query/spelling.js'
 
 type Template = NonNullable<QueryRef['template']>

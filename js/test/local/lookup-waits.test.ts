@@ -218,7 +218,7 @@ describe.each([false, true])('with instant: %s', (instant) => {
       const put = { ...row(0, state), text: 'x'.repeat(bytes) }
       served.patch([put, row(1, 8)], { put, at: 0 })
     }
-    expect(tab.client.query(issues({ project: 0 }))).toHaveProperty('_deferred', undefined)
+    expect(tab.client.query(issues({ project: 0 }))).toHaveProperty('_overlay._deferred', undefined)
     await served.found({ [key]: { records: [{ of: 'issue', id: 1 }] } })
     expect(served.states.filter((state) => /live|1/.test(state))).toEqual(['live 0 1'])
   })

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, expectTypeOf, it, vi } from 'vitest'
+import type { SharedQuery } from '../../src/query/shared-query.js'
 import { canonical, checksum } from '../../src/util/checksum.js'
 import { type Sent, settle, World } from '../support/fake.js'
 import { type Card, skippingResponse, sumOf, Table } from '../support/table.js'
@@ -528,4 +529,9 @@ describe('who holds a live query', () => {
     expect(once).toHaveBeenCalledTimes(1)
     expect(listener).toHaveBeenCalledTimes(before + 2)
   })
+})
+
+// The type checker decides this. With it, an assignment outside `query/` does not compile.
+it('a query has only read-only properties', () => {
+  expectTypeOf<SharedQuery>().toEqualTypeOf<Readonly<SharedQuery>>()
 })
