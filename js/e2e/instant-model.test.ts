@@ -160,11 +160,11 @@ class Tab {
   async catchUp(): Promise<void> {
     this.online = true
     const subscribed = () => queriesOf(this.client).filter(({ _status }) => _status !== 'idle')
-    await until(() => this.client._context.connection._connected)
+    await until(() => this.client._context.connection.connected)
     const waiting = () => subscribed().flatMap((one) => (one._waiting ? [[one._input, one.getSnapshot()]] : []))
     await expect.poll(waiting, { interval: 2 }).toEqual([])
     this.#reached = undefined
-    this.client._context.connection._queue._control({ type: 'reach', id: 'test' })
+    this.client._context.connection.queue._control({ type: 'reach', id: 'test' })
     const { lists } = (await until(() => this.#reached)) as ReachedFrame
     await until(() =>
       subscribed().every(({ _qid = '', _list }) => (_list?._version ?? 0) >= (lists[_qid]?.offset ?? 0)),

@@ -9,12 +9,12 @@ const RECORD = new URL('sizes.json', import.meta.url)
 const sizes = JSON.parse(readFileSync(RECORD, 'utf8'))
 
 const budgets = [
-  { name: 'client', entries: ['index'], kilobytes: 29 },
-  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 76 },
+  { name: 'client', entries: ['index'], kilobytes: 30 },
+  { name: 'client with tidewire/local', entries: ['index', 'local/index'], kilobytes: 77 },
   {
     name: 'client with tidewire/local and tidewire/orm',
     entries: ['index', 'local/index', 'orm/index'],
-    kilobytes: 78,
+    kilobytes: 79,
   },
   { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 14 },
 ]

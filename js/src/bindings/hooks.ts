@@ -130,22 +130,22 @@ function createViews<S extends Standing>(none: S, key: keyof S) {
 
     /** What the component gets for a state: the same object for the same. */
     function show(next: S): S {
-      const { _person, _stopped } = client._context.connection
+      const { person, stopped } = client._context.connection
       // A component that has just been made is about to follow; on a server too.
-      let status = one && (next === none || (next.status === 'idle' && !_stopped)) ? 'loading' : next.status
+      let status = one && (next === none || (next.status === 'idle' && !stopped)) ? 'loading' : next.status
       let items = next[key] as readonly unknown[] | undefined
       let begun: object | undefined
       const isProvisional = 'provisional' in next
       if (isProvisional && items?.length && status === 'loading') status = 'stale'
-      if (status !== 'loading' || isProvisional) previous = [items, _person, source]
+      if (status !== 'loading' || isProvisional) previous = [items, person, source]
       else if (items?.length === 0) {
         // Nobody sees what was another user's.
-        if (source._keep && previous?.[1] === _person) {
+        if (source._keep && previous?.[1] === person) {
           // Rows that this very input has lost were taken back.
-          if (previous[2] === source) previous = [items, _person, source]
+          if (previous[2] === source) previous = [items, person, source]
           items = previous[0]
           if (client._context.plugin?.instant && items?.length) begun = { previous: true }
-        } else if (source._begin && belongsTo(source._begin[0], _person)) {
+        } else if (source._begin && belongsTo(source._begin[0], person)) {
           items = source._begin[1]
           begun = source._begin[2]
         }
@@ -185,7 +185,7 @@ export function rowsHook(): Hook<[Ref<QueryRef<unknown>>, LiveQueryOptions?], Qu
   const views = createViews<QueryState<never>>({ status: 'idle', rows: [] }, 'rows')
   return (query, { keepPrevious, initial, live = true, client } = {}) => {
     const from = theClient(client)
-    const { connection: _connection } = from._context
+    const { connection } = from._context
     return views(from, query && from.query(query), live, (shared, first) => {
       const { getSnapshot, subscribe } = shared
       let read: QueryState<unknown> | undefined // once, when it is not live
@@ -202,8 +202,8 @@ export function rowsHook(): Hook<[Ref<QueryRef<unknown>>, LiveQueryOptions?], Qu
           let stop = nothing
           // Another user may have come.
           const leave = from.connection.subscribe(() => {
-            if (person === _connection._person) return
-            person = _connection._person
+            if (person === connection.person) return
+            person = connection.person
             stop()
             const { _arrived: arrived, _whenWhole: whenWhole } = shared as unknown as SharedQuery
             let isStopped = false
@@ -262,7 +262,7 @@ export function presenceHook(): Hook<[Ref<ChannelRef>, unknown?, ClientOption?],
   const views = createViews<PresenceHook<never, never>>({ status: 'idle', members: [], total: 0, version: 0, setState: nothing }, 'members')
   return (channel, said, { client } = {}) => {
     const from = theClient(client)
-    const { connection: _connection } = from._context
+    const { connection } = from._context
     // Null takes back what was said before, as another handle does.
     return views(from, channel && from.channel(channel), said == null ? said : true, ({ roster, presence }) => {
       let handle: PresenceHandle | undefined
@@ -290,9 +290,9 @@ export function presenceHook(): Hook<[Ref<ChannelRef>, unknown?, ClientOption?],
         },
         _use: {
           setState(state) {
-            const { _person } = _connection
+            const { person } = connection
             if (handle) handle.setState(state)
-            else early = () => _person === _connection._person && handle?.setState(state)
+            else early = () => person === connection.person && handle?.setState(state)
           },
         },
         _tell(now) {

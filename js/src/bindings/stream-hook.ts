@@ -36,8 +36,8 @@ export function streamHook(): Hook<[string | Off, StreamHookOptions?], StreamHoo
     /** What the component gets for a state: the same object for the same. */
     function show(state: StreamState): StreamHook {
       // A component that has just been made is about to follow.
-      const starting = state.status === 'idle' && !connection._stopped
-      const usesInitial = starting && !state.values.length && initial && belongsTo(initial, connection._person)
+      const starting = state.status === 'idle' && !connection.stopped
+      const usesInitial = starting && !state.values.length && initial && belongsTo(initial, connection.person)
       const status = starting ? 'loading' : state.status
       shown._set({ ...state, status, ...(usesInitial && begun), stop: stream.stop })
       return shown.getSnapshot()

@@ -126,7 +126,7 @@ const LOCATE = -1
  */
 export function createSharedChannel(name: string, context: ChannelContext) {
   const { connection, publisher } = context
-  const { _queue: queue } = connection
+  const { queue } = connection
   const state: Store<ChannelState> = createStore({ status: 'idle' }, undefined, (watched) => context.pin(state, self, watched))
   const events = { message: createListeners<[Message]>(), skipped: createListeners<[Skipped]>(), lost: createListeners<[Lost]>() }
   let listening = 0
@@ -229,7 +229,7 @@ export function createSharedChannel(name: string, context: ChannelContext) {
   function subscribe(resync = false, what: number = BEAT): void {
     if (!sid) return
     asked.push(what)
-    const frame = { type: 'subscribe', sid, channel: name, ...(connection._welcome?.standby && { standby: true as const }) } as const
+    const frame = { type: 'subscribe', sid, channel: name, ...(connection.welcome?.standby && { standby: true as const }) } as const
     // The move of a live subscription says nothing about the roster: the server would not hear it.
     const presence = what > 0 || (what && live) ? undefined : roster._ask(hold._level as Mode, resync)
     const since = what > 0 ? { last: what } : (position ?? (last ? { last } : undefined))

@@ -3,7 +3,7 @@ import { defined } from '../util/defined.js'
 import type { Standing } from '../subscription/lifecycle.js'
 import { belongsTo } from '../definitions/initial.js'
 import { createStore, disposer, type Observable } from '../util/observable.js'
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import type { Position } from '../protocol/frames.js'
 import { randomId } from '../util/id.js'
 import { createTimer } from '../util/timer.js'
@@ -179,7 +179,7 @@ export function createMessages(host: MessagesHost) {
   }
 
   function publish(id: string, data: unknown, key: string | undefined): void {
-    const { _person: person, _me: from } = host._connection
+    const { person, me: from } = host._connection
     const put = (state: ListedMessage['state'], { offset, epoch }: Partial<Published> = {}, error?: TidewireError) => {
       // Its message may have come meanwhile, or the user may have gone.
       if (state !== 'sending' && own.get(id)?._person !== person) return
@@ -202,7 +202,7 @@ export function createMessages(host: MessagesHost) {
   function settle(all: boolean): void {
     for (const { _shown: message, _epoch: epoch } of [...own.values()]) {
       const last = log.at(-1)
-      if (message.state === 'sent' && (all || (epoch === last?._epoch && (message.offset as number) < (last?._offset as number)))) place({ ...message, from: host._connection._me }, epoch)
+      if (message.state === 'sent' && (all || (epoch === last?._epoch && (message.offset as number) < (last?._offset as number)))) place({ ...message, from: host._connection.me }, epoch)
     }
   }
 
@@ -215,7 +215,7 @@ export function createMessages(host: MessagesHost) {
     if (id) {
       const session = from?.session
       // Ids are apart for each session: nobody replaces the message of another.
-      if (session === host._connection._me?.session) own.delete(id)
+      if (session === host._connection.me?.session) own.delete(id)
       const taken = own.has(id) || log.some(({ _shown }) => _shown?.id === id && _shown.from?.session !== session)
       shown = defined<ListedMessage>({ id: taken ? `${id} ${session ?? ''}` : id, data, from, key, offset, state: 'sent' })
       // The newest of a key stands for all. The same id comes again when the log was lost.
@@ -240,7 +240,7 @@ export function createMessages(host: MessagesHost) {
         subscribe(run: (state: MessagesState<never>) => void) {
           const one = {}
           asking.set(one, last)
-          if (initial && !log.length && belongsTo(initial, host._connection._person) && host._begin(initial)) {
+          if (initial && !log.length && belongsTo(initial, host._connection.person) && host._begin(initial)) {
             for (const message of initial.messages) list._put(message, initial.epoch)
             had = last
           }
@@ -347,7 +347,7 @@ export function createMessages(host: MessagesHost) {
     /** Another user has come: nothing of the one before stays. */
     _forget(): void {
       log = []
-      own = new Map([...own].filter(([, { _person }]) => _person === host._connection._person))
+      own = new Map([...own].filter(([, { _person }]) => _person === host._connection.person))
       had = further = 0
       lost = followed = ended = dropped = false
       target = undefined

@@ -107,7 +107,7 @@ export function createPresence(channel: string, context: ChannelContext, hold: P
   // In the queue only the newest counts.
   const entries = { presence: { _text: '' }, state: { _text: '' } }
   const stateTimer = createTimer()
-  const repair = createRepair(connection._newBackoff(), askAgain)
+  const repair = createRepair(connection.newBackoff(), askAgain)
 
   /** JSON of what is to be said: null takes back what no open handle says any more. */
   const newest = (kind: Kind) => words.filter(({ _kind }) => _kind === kind).pop()?._text ?? (told[kind] && 'null')
@@ -126,7 +126,7 @@ export function createPresence(channel: string, context: ChannelContext, hold: P
     if (!json || json === told[type]) return
     told[type] = json
     entries[type]._text = JSON.stringify({ type, channel, data: JSON.parse(json) as unknown })
-    connection._queue._put(entries[type])
+    connection.queue._put(entries[type])
   }
 
   /**
@@ -136,8 +136,8 @@ export function createPresence(channel: string, context: ChannelContext, hold: P
   function say(kind: Kind, handle: PresenceHandle, value: unknown): void {
     try {
       const json = encodeJSON(value)
-      checkSize(json, connection._queue._limits[`${kind}Bytes`], 'PRESENCE_TOO_BIG')
-      words = [...words.filter(({ _kind, _handle }) => _kind !== kind || _handle !== handle), { _kind: kind, _handle: handle, _text: json, _person: connection._person }]
+      checkSize(json, connection.queue._limits[`${kind}Bytes`], 'PRESENCE_TOO_BIG')
+      words = [...words.filter(({ _kind, _handle }) => _kind !== kind || _handle !== handle), { _kind: kind, _handle: handle, _text: json, _person: connection.person }]
       if (error) fail(undefined)
     } catch (cause) {
       fail(cause as TidewireError)
@@ -223,8 +223,8 @@ export function createPresence(channel: string, context: ChannelContext, hold: P
     /** Another user has come: nothing of the one before stays, and nothing is said for this one. */
     _forget(): void {
       words = words.filter(({ _handle, _person }) => {
-        _handle._forgotten ||= _person !== connection._person
-        return _person === connection._person
+        _handle._forgotten ||= _person !== connection.person
+        return _person === connection.person
       })
       told = {}
       roster = NOBODY
@@ -238,7 +238,7 @@ export function createPresence(channel: string, context: ChannelContext, hold: P
     _live(joined: boolean): void {
       if (joined === joinedLive) return
       joinedLive = joined
-      const { _queue: queue } = connection
+      const { queue } = connection
       queue._messages = queue._messages.filter((entry) => !Object.values(entries).includes(entry))
       told.state &&= UNSURE
       tell()

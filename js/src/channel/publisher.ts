@@ -1,5 +1,5 @@
 import type { Context } from '../subscription/context.js'
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import { TidewireError } from '../util/error.js'
 import type { PublishedFrame, RefusedFrame } from '../protocol/frames.js'
 import { abortReason } from '../util/platform.js'
@@ -72,12 +72,12 @@ export function createPublisher(connection: Connection) {
     lane._held = false
     lane._run = ++lastRun
     again(messages)
-    connection._queue._flush()
+    connection.queue._flush()
   }
 
   /** Queues what was sent once more, before all that waits. There is always room for it. */
   function again(sent: readonly Pending[]): void {
-    const { _queue: queue } = connection
+    const { queue } = connection
     queue._messages = [...new Set([...sent, ...queue._messages])]
   }
 
@@ -85,7 +85,7 @@ export function createPublisher(connection: Connection) {
     /** repeats tells whether the server keeps a message once that is sent twice. */
     async _publish(channel: string, data: unknown, options: PublishOptions, repeats: () => boolean): Promise<Published> {
       const { key, echo, signal, id = randomId() } = options
-      const { _queue: queue, _stopped: stopped } = connection
+      const { queue, stopped } = connection
       if (stopped) throw stopped
       if (signal?.aborted) throw abortReason(signal)
       encodeJSON(data) // JSON.stringify below would leave out what has no JSON form
@@ -93,7 +93,7 @@ export function createPublisher(connection: Connection) {
       // The server cannot say which message it refuses for its id.
       if (!checkSize(id, 64, 'DATA_INVALID') || all.has(id)) throw new TidewireError('DATA_INVALID', { cause: 'id is empty or used' })
       if (MALFORMED.test(id)) throw new TidewireError('DATA_INVALID', { cause: 'id has a malformed character' })
-      connection._use()
+      connection.connectUnlessStopped()
       const lane = lanes.get(channel) ?? { _run: ++lastRun, _count: 0, _held: false, _delay: createTimer() }
       lanes.set(channel, lane)
       lane._count++
@@ -109,12 +109,12 @@ export function createPublisher(connection: Connection) {
         }, signal)
         const pending: Pending = {
           get _text() {
-            return connection._welcome?.ordered ? `${text.slice(0, -1)},"run":${lane._run}}` : text
+            return connection.welcome?.ordered ? `${text.slice(0, -1)},"run":${lane._run}}` : text
           },
           _channel: channel,
           _held: () => lane._held,
           _again: repeats,
-          _person: connection._person,
+          _person: connection.person,
           _sentAt: undefined,
           _timer: createTimer(),
           _done(published) {
@@ -160,7 +160,7 @@ export function createPublisher(connection: Connection) {
 
     /** Another person is there: what the one before wrote is never sent. */
     _forget(): void {
-      for (const pending of [...all.values()]) if (pending._person !== connection._person) pending._failed(new TidewireError('SIGNED_OUT'))
+      for (const pending of [...all.values()]) if (pending._person !== connection.person) pending._failed(new TidewireError('SIGNED_OUT'))
     },
 
     _waiting: () => all.size,
@@ -188,7 +188,7 @@ export function createPublisher(connection: Connection) {
     _lost(): void {
       for (const pending of [...all.values()]) {
         pending._timer._clear()
-        if (pending._sentAt && (connection._stopped || !pending._again())) pending._failed(new TidewireError('CONNECTION_LOST'))
+        if (pending._sentAt && (connection.stopped || !pending._again())) pending._failed(new TidewireError('CONNECTION_LOST'))
       }
     },
   }

@@ -230,9 +230,9 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
       const spelled = spellInput(JSON.parse(text), reserved)
       const key = canonical([query, spelled, !invalid])
       const preloaded = invalid ? undefined : context.findPreloaded?.(query, spelled)
-      const one = preloaded ?? core._shared(key, () => createSharedQuery(context, hub, query, JSON.parse(key)[1], invalid))
+      const one = preloaded ?? core._shared('query', key, () => createSharedQuery(context, hub, query, JSON.parse(key)[1], invalid))
       one._define(definition)
-      if (initial && belongsTo(initial, connection._person)) one._begin(_names?.initial(initial) ?? initial)
+      if (initial && belongsTo(initial, connection.person)) one._begin(_names?.initial(initial) ?? initial)
       context.plugin?.onQueryRequested(one)
       return (_names?.view(one) ?? one) as never
     },
@@ -254,7 +254,7 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
           const { status, error, retryAt } = state
           if (shared._arrived(state) || (offline && context.plugin?.canReadOffline(shared, state))) return shared._whenWhole(finish)
           if (status === 'refused' && !retryAt) reject(error)
-          else if (status === 'idle') reject(connection._stopped)
+          else if (status === 'idle') reject(connection.stopped)
           else return
           end()
         }
@@ -264,22 +264,22 @@ export function createClient(options: ClientOptions): ClientWithStreams & Dispos
     stream: (name, { initial } = {}) => sharedStream(self, name, initial) as never,
     signIn() {
       tabs._tell(false)
-      connection._signIn()
+      connection.signIn()
     },
     signOut({ unsent, documents } = {}) {
       const count = publisher._waiting() + (context.plugin?.signOut(unsent === 'discard') ?? 0)
-      const copies = copiesOf(options.url, connection._me?.actor)
+      const copies = copiesOf(options.url, connection.me?.actor)
       const unsaved = new Set([...unsavedCopies(copies), ...(context.unsavedDocuments?.() ?? [])])
       void deleteCopies(copies, documents !== 'delete')
       tabs._tell(true)
-      connection._signOut()
+      connection.signOut()
       return count + unsaved.size
     },
     mutate(write) {
       const writing = context.plugin?.mutate(write) ?? write._write(self, write)
       return (write._options._names?.writing(writing) ?? writing) as never
     },
-    wake: () => connection._woken('visible'),
+    wake: () => connection.wake('visible'),
   }
   context.plugin = options.local?.(self)
   page._newest = self

@@ -1,26 +1,25 @@
 import type { ClientContext } from './plugin.js'
-import type { Context, Subscriber } from '../subscription/context.js'
+import type { Context, Host, Shared, SharedKind, Subscriber } from '../subscription/context.js'
 import { createSharedChannel, type SharedChannel } from '../channel/channel.js'
 import { createPublisher } from '../channel/publisher.js'
 import { type ConnectionOptions, createConnection } from '../connection/connection.js'
 
-/** What a client keeps for all who ask for the same. */
-export interface Shared {
-  /** Another user has come: nothing of the one before stays. */
-  _forget(): void
+/** A connection and the channels on it: what a client is made of. */
+export interface Core extends Pick<Host, 'connection' | '_shared' | '_entries'> {
+  readonly _context: ClientContext
+  readonly _channel: (name: string) => SharedChannel
+  readonly connect: () => void
+  readonly close: () => void
 }
 
 // So many lists that were shown last stay, for a user who comes back to them.
 const RECENT = 16
 
-/**
- * A connection and the channels on it: what a client is made of. share makes what arrives safe for
- * all who get it.
- */
-export function createCore(options: CoreOptions, share: Context['freeze'] = (value) => value, loaders?: Pick<ConnectionOptions, '_shared' | '_fallback'>) {
+/** Makes a {@link Core}. `share` makes what arrives safe for all who get it. */
+export function createCore(options: CoreOptions, share: Context['freeze'] = (value) => value, loaders?: Pick<ConnectionOptions, '_shared' | '_fallback'>): Core {
   // Weakly, so that a page that visits many channels does not keep them all. Kept are those in use
   // (`active`), those that are watched, and those that were shown last.
-  const known = new Map<string, WeakRef<Shared>>()
+  const known = new Map<string, { readonly kind: SharedKind; readonly reference: WeakRef<Shared> }>()
   const active = new Map<unknown, Subscriber>()
   const watched = new Map<object, object>()
   const recent = new Set<Shared>()
@@ -30,14 +29,14 @@ export function createCore(options: CoreOptions, share: Context['freeze'] = (val
   const connection = createConnection(
     { ...options, ...loaders },
     {
-      _ready(session) {
+      onConnect(session) {
         // Before anything is asked for: what a page began with may be of another user.
         context.plugin?.onAuthenticated()
         publisher._ready(session)
         each((one) => one.onConnect())
         context.queries?.onConnect()
       },
-      _take(frame) {
+      onFrame(frame) {
         if (frame.type === 'published' && (frame.epoch || !frame.offset)) publisher._done(frame)
         else if (frame.type === 'refused' && frame.re === 'publish') publisher._refused(frame)
         else {
@@ -46,23 +45,23 @@ export function createCore(options: CoreOptions, share: Context['freeze'] = (val
           ;(channel ? active.get(channel) : context.queries)?.onFrame(frame)
         }
       },
-      _beat: () => each((one) => one.onHeartbeat?.()),
-      _again() {
+      onHeartbeat: () => each((one) => one.onHeartbeat?.()),
+      onReauthorize() {
         // A new token may have other claims.
         context.plugin?.onAuthenticated()
         each((one) => one.onReauthorize?.())
       },
-      _lost() {
+      onDisconnect() {
         publisher._lost()
         context.queries?.onDisconnect()
         each((one) => one.onDisconnect())
       },
-      _forget() {
+      onUserChanged() {
         publisher._forget()
         context.plugin?.onUserChanged()
-        self._each((one) => one._forget())
+        for (const { reference } of known.values()) reference.deref()?._forget()
       },
-      _busy: () => active.size > 0 || publisher._busy(),
+      isBusy: () => active.size > 0 || publisher._busy(),
     },
   )
   const publisher = createPublisher(connection)
@@ -73,7 +72,7 @@ export function createCore(options: CoreOptions, share: Context['freeze'] = (val
     nextId: () => String(++lastSid),
     attach(key, subscriber) {
       active.set(key, subscriber)
-      connection._use()
+      connection.connectUnlessStopped()
     },
     detach(key, subscriber) {
       if (active.get(key) === subscriber) active.delete(key)
@@ -85,17 +84,16 @@ export function createCore(options: CoreOptions, share: Context['freeze'] = (val
     freeze: share,
   }
 
-  const self = {
+  const self: Core = {
     _context: context,
-    _active: active,
 
-    /** The one with a key, made when there is none. */
-    _shared<T extends Shared>(key: string, make: () => T): T {
-      let one = known.get(key)?.deref() as T | undefined
+    _shared<T extends Shared>(kind: SharedKind, key: string, make: () => T): T {
+      const id = `${kind} ${key}`
+      let one = known.get(id)?.reference.deref() as T | undefined
       if (!one) {
-        for (const [other, reference] of known) if (!reference.deref()) known.delete(other)
+        for (const [other, { reference }] of known) if (!reference.deref()) known.delete(other)
         one = make()
-        known.set(key, new WeakRef<Shared>(one))
+        known.set(id, { kind, reference: new WeakRef(one) })
       }
       // The newest are at the end.
       recent.delete(one)
@@ -105,23 +103,22 @@ export function createCore(options: CoreOptions, share: Context['freeze'] = (val
       return one
     },
 
-    /** Calls call with all that is known. */
-    _each(call: (one: Shared) => void): void {
-      for (const reference of known.values()) {
-        const one = reference.deref()
-        if (one) call(one)
+    _entries(kind) {
+      const entries: Shared[] = []
+      for (const entry of known.values()) {
+        const one = entry.kind === kind && entry.reference.deref()
+        if (one) entries.push(one)
       }
+      return entries
     },
 
-    _channel: (name: string): SharedChannel => self._shared(name, () => createSharedChannel(name, context)),
-    connection: connection._state,
-    connect: connection._begin,
-    close: connection._close,
+    _channel: (name) => self._shared('channel', name, () => createSharedChannel(name, context)),
+    connection: connection.state,
+    connect: connection.connect,
+    close: connection.close,
   }
   return self
 }
-
-export type Core = ReturnType<typeof createCore>
 
 interface CoreOptions extends ConnectionOptions {
   readonly stateIntervalMs?: number | undefined

@@ -58,7 +58,7 @@ export function paginate<Row = AnyRow>(
   query: QueryRef<Row> | string,
   { around, initial }: PaginateOptions = {},
 ): PagedQuery<Row> {
-  const { connection: _connection, plugin } = (client as LinkedClient)._context
+  const { connection, plugin } = (client as LinkedClient)._context
   const first = client.query(query, { initial: around ? undefined : initial }) as unknown as SharedQuery
   const { _names } = query as QueryRef
   const forServer = (row: object) => (_names?.row.cursor(row) ?? row) as AnyRow
@@ -126,7 +126,7 @@ export function paginate<Row = AnyRow>(
   function read(before: readonly AnyRow[]): PagedState<AnyRow> {
     const { rows, ...ends } = shown ? view(shown) : { rows: [], hasMore: false, hasPrevious: false }
     const waiting = failure ? 'refused' : 'loading'
-    const error = failure ?? (shown ? undefined : _connection._outage)
+    const error = failure ?? (shown ? undefined : connection.outage)
     return {
       ...(shown?.getSnapshot() ?? { status: watched || failure ? waiting : 'idle' }),
       ...(error && { error }),
@@ -177,7 +177,7 @@ export function paginate<Row = AnyRow>(
   function update(): void {
     if (updating) return
     updating = true
-    if (person !== _connection._person) restart()
+    if (person !== connection.person) restart()
     // The shown rows may grow past the limit too.
     if (shown?.getSnapshot().error?.code === 'RESULT_TOO_LARGE' && !next && !failure)
       shrink({ _query: shown, _kind: 'jump' })
@@ -189,7 +189,7 @@ export function paginate<Row = AnyRow>(
   }
 
   function restart(): void {
-    person = _connection._person
+    person = connection.person
     next = failure = most = undefined
     shown = around ? undefined : first
     if (around) request('centre', { from: forServer(around), reverse: true })

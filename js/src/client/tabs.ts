@@ -1,5 +1,6 @@
 import type { TransportOptions, WebSocketLike } from '../transport/types.js'
-import type { Connection, ConnectionOptions } from '../connection/connection.js'
+import type { ConnectionOptions } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 
 interface Told {
   readonly user: string | undefined
@@ -16,14 +17,14 @@ export function sharing(url: string | URL, connection: Connection) {
     channel ??= openChannel(`tidewire ${url}`)
     if (!channel) return
     channel.onmessage = ({ data }: MessageEvent<Told>) => {
-      const { status, user } = connection._state.getSnapshot()
-      const { _stopped: stopped } = connection
+      const { status, user } = connection.state.getSnapshot()
+      const { stopped } = connection
       // A client that was closed, or never used, has nobody.
       if (stopped?.code === 'CLOSED' || (status === 'idle' && !user)) return
       const same = user === data.user
       const unknown = !user && status !== 'connected'
-      if (data.out && same && user) connection._signOut()
-      else if (data.out ? !stopped && (unknown || !data.user) : same || unknown) connection._signIn()
+      if (data.out && same && user) connection.signOut()
+      else if (data.out ? !stopped && (unknown || !data.user) : same || unknown) connection.signIn()
     }
   }
   // Only pages have other tabs, and not all of them can speak with those. A channel would keep a
@@ -39,7 +40,7 @@ export function sharing(url: string | URL, connection: Connection) {
   }
   return {
     _tell(out: boolean): void {
-      const { user } = connection._state.getSnapshot()
+      const { user } = connection.state.getSnapshot()
       channel?.postMessage({ user, out } satisfies Told)
     },
   }

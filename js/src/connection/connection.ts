@@ -6,7 +6,7 @@ import type { withFallback } from '../transport/race.js'
 import { warn } from '../util/warn.js'
 import { defined } from '../util/defined.js'
 import { createStore } from '../util/observable.js'
-import { type ClientFrame, type ComparedWrite, decode, PROTOCOL, type ServerFrame, type TransportName, type Welcome } from '../protocol/frames.js'
+import { type ClientFrame, decode, PROTOCOL, type ServerFrame, type TransportName, type Welcome } from '../protocol/frames.js'
 import { createHeartbeat } from './heartbeat.js'
 import { randomId } from '../util/id.js'
 import { createLogin } from './login.js'
@@ -14,6 +14,8 @@ import { createQueue } from './queue.js'
 import type { ConnectionState } from './state.js'
 import { createTimer } from '../util/timer.js'
 import { subprotocols, type Token, createTokens } from './token.js'
+import type { Connection, ConnectionHandler } from './types.js'
+import type { Writable } from '../util/writable.js'
 
 export interface ConnectionOptions {
   readonly url: string | URL
@@ -32,24 +34,6 @@ export interface ConnectionOptions {
   readonly queueSize?: number | undefined
 }
 
-/** What the owner of a connection does with it. */
-export interface ConnectionHandler {
-  /** The server said welcome: send what has to be there again. */
-  _ready(session: string): void
-  /** An answer or an event arrived. */
-  _take(frame: ServerFrame): void
-  /** A heartbeat is due: repeat the subscriptions that need it. */
-  _beat(): void
-  /** The connection ended, or will not come. */
-  _lost(): void
-  /** The grant was renewed: ask again for what was refused. */
-  _again(): void
-  /** Another user is there, or none: nothing of the one before may stay. */
-  _forget(): void
-  /** Whether anything is subscribed or waits for an answer. */
-  _busy(): boolean
-}
-
 // A token may simply have been refused: a browser cannot tell that from an outage. Asking the
 // application after each failed dial would move an outage to its token endpoint, so it is asked
 // after a few.
@@ -64,7 +48,7 @@ const STALE_DIAL_MS = 2000
 /**
  * One connection to the server after another: dials, says hello, keeps it alive, and dials again.
  */
-export function createConnection(options: ConnectionOptions, handler: ConnectionHandler) {
+export function createConnection(options: ConnectionOptions, handler: ConnectionHandler): Connection {
   const store = createStore<ConnectionState>({ status: 'idle' })
   const queue = createQueue(options.queueSize)
   let secret = randomId() // the server derives the public session id from it
@@ -76,10 +60,10 @@ export function createConnection(options: ConnectionOptions, handler: Connection
   const heartbeat = createHeartbeat(
     () => {
       queue._control(hello())
-      handler._beat()
+      handler.onHeartbeat()
     },
     () => {
-      self._brokeAt = Date.now()
+      self.brokeAt = Date.now()
       drop(4000, new TidewireError('SERVER_SILENT'))
     },
     () => queue._control(hello()),
@@ -102,7 +86,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
   let more: Pick<ConnectionState, 'updateAvailable' | 'tabs'> = {}
   let stopWake: (() => void) | undefined
 
-  let me: { readonly session: string; readonly actor?: string } | undefined // once a server has said it
+  let me: Connection['me'] // once a server has said it
   // The person before the page, as far as it knows: another object after signIn.
   let person = {}
   let welcomed: object | undefined // the one whom the server has named
@@ -121,7 +105,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     if (person === welcomed) person = {}
     me = undefined
     cleared = person
-    handler._forget()
+    handler.onUserChanged()
   }
 
   function add(news: typeof more): void {
@@ -249,7 +233,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
         nextToken = undefined
         identity = frame.identity
         granted(frame.expiresInMs)
-        handler._again()
+        handler.onReauthorize()
         return
       case 'reconnect':
         // Until its slot the connection serves on; a server that closes earlier does not bring it
@@ -266,7 +250,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
         return
       case 'refused':
         if (frame.code === 'FRAME_RATE_LIMIT') queue._pause(frame.retryAfterMs ?? 1000)
-        if (frame.re === 'hello' && !self._connected) {
+        if (frame.re === 'hello' && !self.connected) {
           const error = new TidewireError(frame.code, frame)
           if (frame.code === 'SOCKET_UNAUTHENTICATED') unauthenticated(error)
           else if (frame.retryAfterMs === undefined) stop('stopped', error)
@@ -280,7 +264,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
           refreshLater(Math.max(frame.retryAfterMs, refreshBackoff._next()))
         }
     }
-    handler._take(frame)
+    handler.onFrame(frame)
   }
 
   function welcome(frame: Welcome): void {
@@ -289,7 +273,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     timer._clear()
     headStartTimer._clear()
     goodSince = Date.now()
-    self._outage = undefined
+    self.outage = undefined
     tokens._accepted(grantToken, frame.expiresInMs)
     heartbeat._begin(options.heartbeatMs ?? frame.heartbeatMs ?? 15_000)
     granted(frame.expiresInMs)
@@ -302,14 +286,14 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     welcomed = person
     identity = frame.identity
     login._welcomed(frame.cookies)
-    self._welcome = frame
-    self._spare = !!frame.spare
-    self._lookup = !!frame.lookup
-    self._conflicts = new Map(Object.entries(frame.conflicts ?? {}))
+    self.welcome = frame
+    self.supportsSpare = !!frame.spare
+    self.supportsLookup = !!frame.lookup
+    self.conflicts = new Map(Object.entries(frame.conflicts ?? {}))
     me = defined<NonNullable<typeof me>>({ session, actor })
-    queue._open(current as WebSocket, frame.limits, () => handler._ready(session))
+    queue._open(current as WebSocket, frame.limits, () => handler.onConnect(session))
     // A listener may have closed the client.
-    if (!self._connected) return
+    if (!self.connected) return
     set({ status: 'connected', connection, session, transport: transport ?? 'websocket', limits: queue._limits, data: frame.data })
   }
 
@@ -357,14 +341,14 @@ export function createConnection(options: ConnectionOptions, handler: Connection
 
   function closed(event: Closed, opened: boolean): void {
     const cause = opened ? `closed with ${event.code} ${event.reason}`.trim() : ''
-    if (goodSince && event.code === 1006) self._brokeAt = Date.now()
+    if (goodSince && event.code === 1006) self.brokeAt = Date.now()
     if (!opened && backoff._failures % DIALS_PER_TOKEN === 2) tokens._lost()
     if (event.code === 1008 && !tokens._refused(grantToken)) {
       stop('signed-out', new TidewireError('SOCKET_UNAUTHENTICATED', { cause }))
-    } else if (event.code === 4001 && !handler._busy()) {
+    } else if (event.code === 4001 && !handler.isBusy()) {
       release()
       set({ status: 'idle' })
-      handler._lost()
+      handler.onDisconnect()
     } else wait(new TidewireError(opened ? 'CONNECTION_LOST' : 'CONNECTION_FAILED', { cause }))
   }
 
@@ -381,14 +365,14 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     if (goodSince && Date.now() - goodSince >= backoff._maxMs) backoff._failures = 0
     if (slotAt) error = new TidewireError('DRAINING', { retryAfterMs: Math.max(0, slotAt - Date.now()) })
     // A connection that ends may be back at once, so only a failed dial is an outage.
-    if (!goodSince && error.code !== self._outage?.code) self._outage = error
+    if (!goodSince && error.code !== self.outage?.code) self.outage = error
     leave(4004)
     release()
     const mine = epoch
     const delay = backoff._next()
     const ms = error.retryAfterMs ?? delay // what the server said comes first
     timer._set(ms, dial)
-    handler._lost()
+    handler.onDisconnect()
     // A listener may have closed the client.
     if (mine !== epoch) return
     set({ status: 'waiting', retryAt: Date.now() + ms, attempt: backoff._failures, error })
@@ -405,7 +389,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     socket?.close(1000)
     leave(1000)
     stopped = error
-    self._outage = undefined
+    self.outage = undefined
     for (const entry of queue._messages.splice(0)) entry._failed?.(error)
     if (status === 'signed-out') {
       person = {}
@@ -414,7 +398,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
       secret = randomId()
       forget()
     }
-    handler._lost()
+    handler.onDisconnect()
     // A listener may have gone on already.
     if (stopped === error) set({ status, error })
   }
@@ -434,7 +418,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     const state = store.getSnapshot()
     const socket = current
     // Somebody else may have signed in while the page was kept.
-    if (wake === 'restored' && (tokens._renewable || (options.cookies && !stopped))) self._signIn()
+    if (wake === 'restored' && (tokens._renewable || (options.cookies && !stopped))) self.signIn()
     else if (state.status === 'connected') heartbeat._ask(wake === 'visible')
     // Losing the network is no reason to dial sooner.
     else if (wake === 'offline') return
@@ -445,66 +429,51 @@ export function createConnection(options: ConnectionOptions, handler: Connection
     }
   }
 
-  const self = {
-    _state: store,
-    _queue: queue,
-    _tokens: tokens,
-    /** The `credentials` of HTTP requests to the server. */
-    _credentials: (options.cookies ? 'include' : 'same-origin') as RequestCredentials,
-    /** The first welcome of the latest connection, which says what the server supports. */
-    _welcome: undefined as Welcome | undefined,
-    /** Whether the server can end kept results. Such a server also has `reach` and `rebase`. */
-    _spare: false,
-    /** Whether the server looks up writes. Undefined before the first connection. */
-    _lookup: undefined as boolean | undefined,
-    /** The mutations that detect conflicts, as the last server has described them. */
-    _conflicts: new Map<string, ComparedWrite>(),
-    /** Why dials fail, until one succeeds or the client stops. */
-    _outage: undefined as TidewireError | undefined,
-    /** When a connection last ended without a close from the server. */
-    _brokeAt: -Infinity,
-    /** Gives the server two seconds to show that the connection still works. */
-    _probe: heartbeat._probe,
+  const self: Writable<Connection> = {
+    state: store,
+    queue,
+    tokens,
+    credentials: options.cookies ? 'include' : 'same-origin',
+    welcome: undefined,
+    supportsSpare: false,
+    supportsLookup: undefined,
+    conflicts: new Map(),
+    outage: undefined,
+    brokeAt: -Infinity,
+    probe: heartbeat._probe,
 
-    /** Returns a backoff with the client's bounds and a failure count of its own. */
-    _newBackoff: () => createBackoff(random, options.backoff),
+    newBackoff: () => createBackoff(random, options.backoff),
 
-    /** The fingerprint of the current person's claims, once the server has sent it. */
-    get _identity(): string | undefined {
+    get identity(): string | undefined {
       return welcomed === person ? identity : undefined
     },
 
-    get _connected(): boolean {
+    get connected(): boolean {
       return !!goodSince
     },
 
-    /** Why it does not dial by itself. */
-    get _stopped(): TidewireError | undefined {
+    get stopped(): TidewireError | undefined {
       return stopped
     },
 
-    /** This page, as others see it. */
-    get _me() {
+    get me() {
       return me
     },
 
-    /** The person before the page, for comparison only: another object when it may be another. */
-    get _person(): object {
+    get person(): object {
       return person
     },
 
-    /** The person when somebody before was forgotten last. */
-    get _cleared(): object | undefined {
+    get clearedPerson(): object | undefined {
       return cleared
     },
 
-    /** Dials, unless it already does or is connected. After a stop it starts anew. */
-    _begin(): void {
+    connect(): void {
       const { status } = store.getSnapshot()
       if (status !== 'idle' && !stopped) return
       if (stopped) {
         stopped = undefined
-        handler._lost() // what is held is on its way again
+        handler.onDisconnect() // what is held is on its way again
       }
       tokens._reset()
       backoff._failures = 0
@@ -512,13 +481,12 @@ export function createConnection(options: ConnectionOptions, handler: Connection
       void dial()
     },
 
-    /** Asks who the user is, with another token and on another connection. */
-    _signIn(): void {
+    signIn(): void {
       if (asked) person = {}
       login._renew()
       tokens._forget()
       if (store.getSnapshot().status === 'idle' || stopped) {
-        self._begin()
+        self.connect()
         return
       }
       backoff._failures = 0
@@ -526,31 +494,26 @@ export function createConnection(options: ConnectionOptions, handler: Connection
       release()
       if (former) socket?.close(1000)
       else former = socket
-      handler._lost()
+      handler.onDisconnect()
       void dial()
     },
 
-    /** Nobody is there any more. */
-    _signOut(): void {
+    signOut(): void {
       const running = !stopped
       login._renew()
       stop('signed-out', new TidewireError('SIGNED_OUT'))
       if (running && login._cached) recheckSession()
     },
 
-    /** Dials if nothing has dialled yet. After a stop only the application does. */
-    _use(): void {
-      if (!self._stopped) self._begin()
+    connectUnlessStopped(): void {
+      if (!self.stopped) self.connect()
     },
 
-    /** As if the browser had said it: a worker hears nothing of its pages' life. */
-    _woken: woken,
+    wake: woken,
 
-    _close(): void {
+    close(): void {
       stop('stopped', new TidewireError('CLOSED'))
     },
   }
   return self
 }
-
-export type Connection = ReturnType<typeof createConnection>

@@ -172,3 +172,5 @@ async function read(token: TokenResult): Promise<string | undefined> {
 export function subprotocols(token: string | undefined): string[] {
   return token === undefined ? [SUBPROTOCOL] : [SUBPROTOCOL, `tidewire.token.${escaped(token, /[^\w.-]/gu, '%')}`]
 }
+
+export type Tokens = ReturnType<typeof createTokens>

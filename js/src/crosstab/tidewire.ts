@@ -1,6 +1,7 @@
 import type { BackoffOptions } from '../util/backoff.js'
 import type { SharedChannel } from '../channel/channel.js'
 import type { Message } from '../channel/messages.js'
+import { whenUnsubscribed } from '../channel/unsubscribe.js'
 import { type Core, createCore } from '../client/core.js'
 import type { WebSocketLike } from '../transport/types.js'
 import { TidewireError } from '../util/error.js'
@@ -110,19 +111,15 @@ export class TidewireTransport implements DataBusTransport<TidewireConfig> {
     const client = this.#client
     if (!client || !subscription) return
     this.#subscriptions.delete(topic)
-    const asked = client._context.connection._connected && subscription.channel.state.getSnapshot().status !== 'refused'
+    const asked = client._context.connection.connected && subscription.channel.state.getSnapshot().status !== 'refused'
     subscription.end()
     if (!asked) return
-    const { _active: active } = client
     await new Promise<void>((resolve) => {
-      const ended = () => {
+      const end = whenUnsubscribed(client._context, topic, () => {
         this.#ending.delete(topic)
-        if (active.get(topic) === waiter) active.delete(topic)
         resolve()
-      }
-      const waiter = { onFrame: ({ type }: { readonly type: string }) => type === 'unsubscribed' && ended(), onDisconnect: ended, onConnect() {} }
-      this.#ending.set(topic, ended)
-      active.set(topic, waiter)
+      })
+      this.#ending.set(topic, end)
     })
   }
 
@@ -139,7 +136,7 @@ export class TidewireTransport implements DataBusTransport<TidewireConfig> {
 
   /** What the page heard, when this is in a worker. */
   wake(wake: Wake): void {
-    this.#client?._context.connection._woken(wake)
+    this.#client?._context.connection.wake(wake)
   }
 
   #listen(channel: SharedChannel, topic: string, from: Position | undefined): Subscription {

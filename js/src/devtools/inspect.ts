@@ -143,16 +143,15 @@ function createInspector(client: LinkedClient) {
     const since = note('', { what: 'connection', status, code })
 
     const queries: InspectedQuery[] = []
-    client._each((one) => {
-      if (!('drifts' in one)) return
-      const { name, drifts, _input: input, _list: list, getSnapshot } = one as SharedQuery
+    for (const query of queriesOf(client)) {
+      const { name, drifts, _input: input, _list: list, getSnapshot } = query
       const { status, rows, error } = getSnapshot()
       const code = error?.code
       const since = note(`query ${canonical([name, input])}`, { what: 'query', name, status, code })
-      const notInstant = whyNotInstant(one as SharedQuery)
+      const notInstant = whyNotInstant(query)
       const values = { input, rows, error: error?.message }
       queries.push({ name, status, since, code, rows: rows.length, version: list?._version, drifts, ...(notInstant && { notInstant }), values })
-    })
+    }
 
     const { _outbox: outbox, _shown: shown = new Map<string, never>(), _store: store } = (context.plugin as Local | undefined) ?? {}
     const { pending = [], failed = [], sending = false, durable = false } = outbox?.getSnapshot() ?? {}
@@ -196,18 +195,8 @@ function createInspector(client: LinkedClient) {
     if (!same(plain.getSnapshot(), bare)) plain._set(bare)
   }
 
-  // Everything but the connection changes in here. The client itself has nothing for those who look
-  // inside: pages without them load nothing for it.
-  const { _together: together } = hub
-  let depth = 0
-  hub._together = (change) => {
-    depth++
-    try {
-      together(change)
-    } finally {
-      if (!--depth) changed()
-    }
-  }
+  // Everything but the connection changes in a batch.
+  hub.onBatchEnd(changed)
   connection.subscribe(changed)
 
   return { _whole: whole, _plain: plain }

@@ -27,7 +27,7 @@ export interface Unnamed extends Shown {
 /** What is needed here of `lookups.ts`. */
 interface Questions {
   readonly _next: number
-  readonly _connection: { readonly _connected: boolean }
+  readonly _connection: { readonly connected: boolean }
   readonly _due: number
   _doubt(): void
   _awaits(question?: number): boolean
@@ -137,7 +137,7 @@ export class Arrivals {
     this._standIns.clear()
     this._awaited.clear()
     const patienceMs = this._patienceMs
-    const isConnected = this._lookups?._connection._connected
+    const isConnected = this._lookups?._connection.connected
     const lookupMs = isConnected ? REWRITTEN_MS : patienceMs
     const now = Date.now()
     let nextMs = Infinity

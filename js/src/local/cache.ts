@@ -76,7 +76,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
     if (!stored || closed || query._list || keeper?._phase === 'current') return
     if (keeper && !defined.has(query)) presumed.set(query, stored.definition)
     else if (!fits(query, stored.definition)) return
-    client._hub._together(() => {
+    client._hub.batch(() => {
       if (stored.definition === undefined) inherited.add(query)
       overlay._unaware.set(nameOf(query), stored.unaware ?? [0, Date.now()])
       query._begin(stored, { shape: stored.shape, origin: stored.origin })
@@ -134,7 +134,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
   /** Stored rows may have crashed their view. Only a new result ends that for the next visit. */
   function refresh(): void {
     for (const query of unconfirmed) {
-      const isAbandoned = query._unused() && client._context.connection._connected
+      const isAbandoned = query._unused() && client._context.connection.connected
       if (isAbandoned || !query._waiting) unconfirmed.delete(query)
       if (isAbandoned) client.read({ query: query.name, input: query._input as never }, { offline: false }).catch(() => {})
     }
@@ -210,7 +210,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
         hasRestoredAll = true
         for (const query of persisted()) defined.add(query)
         restoreAll([...left.keys()])
-        void lists._keys().then((names) => client._hub._together(() => restoreAll(names)))
+        void lists._keys().then((names) => client._hub.batch(() => restoreAll(names)))
       }
       for (const query of persisted()) {
         if (!query._list && !asked.has(query) && /loading|stale/.test(query.getSnapshot().status)) restore(query)
@@ -267,7 +267,7 @@ export function createCache(client: LinkedClient, overlay: Overlay, lists: Store
     /** The user is gone, what was kept with them, and what lists began with. */
     _clear(): void {
       closed = true
-      client._each((one) => asked.has(one) && one._forget())
+      for (const query of queriesOf(client)) if (asked.has(query)) query._forget()
       void lists.clear().then(() => lists.close())
     },
   }

@@ -1,5 +1,5 @@
 import type { LinkedClient } from '../client/client.js'
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import { claimsOf, type Fingerprint, payloadOf } from '../protocol/identity.js'
 import { checksum } from '../util/checksum.js'
 import { deviceStorage, tabStorage } from '../util/platform.js'
@@ -70,9 +70,9 @@ export class Identity {
     this.#options = options
     this.#anonymous = token === undefined
     this.#usesCookies = token === ''
-    this._awaited = this.#connection._tokens._renewable ? 'token' : 'server'
+    this._awaited = this.#connection.tokens._renewable ? 'token' : 'server'
     this.#key = `tidewire:author ${url}`
-    this.#firstPerson = this.#connection._person
+    this.#firstPerson = this.#connection.person
     // Earlier clients stored only the user, with their persisted queries.
     const [user] = recalled(`tidewire ${url}`)
     const device =
@@ -84,7 +84,7 @@ export class Identity {
 
   async #load(loaded: () => void): Promise<void> {
     const author = parse(await storageOf(this.#options)?.get(this.#key))
-    if (!author || this.#confirmedPerson || this.#connection._person !== this.#firstPerson) return
+    if (!author || this.#confirmedPerson || this.#connection.person !== this.#firstPerson) return
     this._last = author
     loaded()
   }
@@ -95,31 +95,31 @@ export class Identity {
       if (this._awaited !== 'nobody') this._awaited = next
       if (!this.#confirmedPerson) changed()
     }
-    const stop = this.#connection._state.subscribe(({ status }) => {
+    const stop = this.#connection.state.subscribe(({ status }) => {
       if (status !== 'connecting') return
       stop()
       // A client that has no last user and no storage to find one in needs no timer.
       if (!this._last && !this.#options.storage) return advance('nobody')()
       setTimeout(advance('nobody'), PATIENCE_MS)
-      this.#connection._tokens._take().then(advance('server'), advance('server'))
+      this.#connection.tokens._take().then(advance('server'), advance('server'))
     })
   }
 
   /** Whether the server has named the current user, so that writes may be sent. */
   get _confirmed(): boolean {
-    return this.#confirmedPerson === this.#connection._person
+    return this.#confirmedPerson === this.#connection.person
   }
 
   /** Takes the author from the connection, and remembers it for the next page. */
   _confirm(): Author {
-    const { _person, _me, _identity: identity } = this.#connection
-    const user = _me?.actor ?? ''
-    const { iss: issuer, sub } = payloadOf(this.#connection._tokens._peek()) ?? {}
+    const { person, me, identity } = this.#connection
+    const user = me?.actor ?? ''
+    const { iss: issuer, sub } = payloadOf(this.#connection.tokens._peek()) ?? {}
     const isSubject = typeof sub === 'string' && user.endsWith(sub)
     const naming = isSubject ? { issuer, prefix: user.slice(0, -sub.length) } : undefined
     const since = user === this._last?.user ? (this._last.since ?? 0) : Date.now()
     const author = { user, identity, claims: this.#hash(identity), naming, since }
-    this.#confirmedPerson = _person
+    this.#confirmedPerson = person
     this.#remember(author)
     return author
   }
@@ -135,8 +135,8 @@ export class Identity {
 
   /** Asks the server who the user is. An anonymous client need not. */
   _request(): void {
-    if (this.#anonymous) this.#confirmedPerson = this.#connection._person
-    else this.#connection._use()
+    if (this.#anonymous) this.#confirmedPerson = this.#connection.person
+    else this.#connection.connectUnlessStopped()
   }
 
   _forget(): void {
@@ -148,14 +148,13 @@ export class Identity {
     const { user } = this.#options
     if (this.#anonymous) return ''
     return (
-      (typeof user === 'function' ? tolerant(user) : this.#connection._person === this.#firstPerson && user) ||
-      undefined
+      (typeof user === 'function' ? tolerant(user) : this.#connection.person === this.#firstPerson && user) || undefined
     )
   }
 
   /** The user according to the token, if the server is known to name users by such tokens. */
   #subject(): string | undefined {
-    const { iss, sub } = payloadOf(this.#connection._tokens._peek()) ?? {}
+    const { iss, sub } = payloadOf(this.#connection.tokens._peek()) ?? {}
     const naming = this._last?.naming
     return naming && naming.issuer === iss && typeof sub === 'string' ? naming.prefix + sub : undefined
   }
@@ -181,7 +180,7 @@ export class Identity {
     const last = this._last
     const user = this.#declared()
     if (user !== undefined && (user !== last?.user || !last.identity)) return { user }
-    if (!offline || !last?.user || this.#connection._person !== this.#firstPerson) return undefined
+    if (!offline || !last?.user || this.#connection.person !== this.#firstPerson) return undefined
     const subject = user ?? this.#subject()
     if (subject !== undefined && subject !== last.user) return { user: subject }
     if (this.#hasClaimsOf(last) === false) return undefined
@@ -189,7 +188,7 @@ export class Identity {
   }
 
   #hash(identity = ''): string | undefined {
-    const claims = claimsOf(this.#connection._tokens._peek(), identity)
+    const claims = claimsOf(this.#connection.tokens._peek(), identity)
     return claims && checksum(claims).toString(16)
   }
 

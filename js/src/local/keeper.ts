@@ -56,8 +56,8 @@ export class Keeper {
   _close(query: SharedQuery): void {
     const openedAt = this.#openedAt.get(query) ?? 0
     this.#openedAt.set(query, openedAt)
-    const { _connected, _spare } = this.#client._context.connection
-    if (query._blocked || query._status === 'refused' || !(_connected ? _spare : query._list)) return
+    const { connected, supportsSpare } = this.#client._context.connection
+    if (query._blocked || query._status === 'refused' || !(connected ? supportsSpare : query._list)) return
     const _isBrief = Date.now() - openedAt < BRIEF_MS || 'reverse' in Object(query._input)
     this.#kept.set(query, { _isBrief, _until: this.#clock() + this.#keepMs })
     query._keep(true)
@@ -69,14 +69,14 @@ export class Keeper {
     if (this._phase !== 'disconnected') return
     const { _hub: hub, _context: context } = this.#client
     this.#enter('resubscribing')
-    if (!context.connection._spare) this._clear()
+    if (!context.connection.supportsSpare) this._clear()
     this.#trim()
     // Queries subscribe in the order in which they came into use, and the open ones go first.
     for (const query of this.#kept.keys()) {
-      hub._use(query, false)
-      hub._use(query, true)
+      hub.detach(query)
+      hub.attachQuery(query)
     }
-    queueMicrotask(() => context.connection._queue._control({ type: 'reach', id: REACH_ID }))
+    queueMicrotask(() => context.connection.queue._control({ type: 'reach', id: REACH_ID }))
   }
 
   _disconnected(): void {
@@ -90,7 +90,7 @@ export class Keeper {
 
   /** Drops the rows of subscriptions that have ended, and withholds those that are behind. */
   _sync(queries: readonly SharedQuery[]): void {
-    if (!this.#client._context.connection._connected) this._disconnected()
+    if (!this.#client._context.connection.connected) this._disconnected()
     for (const query of queries) {
       const { _waiting: waiting, _kept: kept, _listening: listening } = query
       if (!kept) this.#kept.delete(query)

@@ -160,7 +160,7 @@ class LocalClient implements Local {
     this.#firstResults._release(() => this.#overlay._refresh())
     const queries = queriesOf(this.#client)
     this.#keeper?._sync(queries)
-    const correct = () => this.#corrections._sync(queries, this.#client._context.connection._connected)
+    const correct = () => this.#corrections._sync(queries, this.#client._context.connection.connected)
     this.#persistence._sync(correct)
     this.#overlay._replay((key, update) => {
       this.#corrections._settled(update)
@@ -171,7 +171,7 @@ class LocalClient implements Local {
     this.#dependencies._sync(this.#queue._writes, queries)
     this.#once._sync()
     this.#records._notify()
-    for (const check of this.#reads) this.#client._hub._tell(check)
+    for (const check of this.#reads) this.#client._hub.notify(check)
   }
 
   overlayOf(query: SharedQuery): QueryOverlay {
@@ -200,19 +200,19 @@ class LocalClient implements Local {
     this.#persistence._check(query)
     if (!query._lacksRows || localOf(query)._provisional) return
     this.#opening = query
-    this.#client._hub._together(() => {})
+    this.#client._hub.batch(() => {})
     this.#opening = undefined
   }
 
   onListenersChanged(query: SharedQuery): void {
     const keeper = this.#keeper
     if (!keeper) return
-    if (query._listening) this.#client._hub._together(() => keeper._open(query))
+    if (query._listening) this.#client._hub.batch(() => keeper._open(query))
     else keeper._close(query)
   }
 
   canReadOffline({ _list: list, _lacksRows: lacksRows }: SharedQuery, { status }: QueryState<unknown>): boolean {
-    const isOffline = globalThis.navigator?.onLine === false && !this.#client._context.connection._connected
+    const isOffline = globalThis.navigator?.onLine === false && !this.#client._context.connection.connected
     const isHeld = (status === 'stale' || status === 'loading') && !lacksRows && list?._epoch !== WITHDRAWN
     return isHeld && (isOffline || this.#network === 'down')
   }
@@ -266,10 +266,10 @@ class LocalClient implements Local {
 
   #write(name: string, input: unknown, options: AnyOptions): Writing {
     if (isOnce(options)) return this.#once._write(name, input, options)
-    const { _person, _stopped } = this.#client._context.connection
-    const ticket = new Ticket(_person)
+    const { person, stopped } = this.#client._context.connection
+    const ticket = new Ticket(person)
     try {
-      if (_stopped) throw _stopped
+      if (stopped) throw stopped
       requireValid(name, input, options)
       this.#assume()
       this.#identity._request()

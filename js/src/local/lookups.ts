@@ -1,4 +1,4 @@
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import { MAX_BATCH } from '../mutation/batch.js'
 import type { Answer } from '../mutation/request.js'
 import type { FoundFrame, ServerFrame } from '../protocol/frames.js'
@@ -65,7 +65,7 @@ export class Lookups {
   /** Whether the server has yet to name the rows of a write, and is expected to be able to. */
   _covers(update: Update): boolean {
     const { _write: write, _found, _question } = update
-    const { _lookup: hasLookups, _connected: connected } = this._connection
+    const { supportsLookup: hasLookups, connected } = this._connection
     // A page without lookups may have stored the row of a write that it has sent.
     const isOffered = write.sentAt ? write.findable && hasLookups !== false : hasLookups && connected
     return !!isOffered && !write.custom && _found === undefined && _question === undefined && !isStuck(update)
@@ -123,7 +123,7 @@ export class Lookups {
   }
 
   #ask(): void {
-    const { _connected: connected, _queue: queue } = this._connection
+    const { connected, queue } = this._connection
     const open = [...this.#updates].filter(([, update]) => this._covers(update) && inserts(update))
     if (!connected || !open.length) return
     // Writes are sent in order. Another tab may just have sent those that seem unsent here.

@@ -59,7 +59,7 @@ export class OnceWrites {
   }
 
   _write(name: string, input: unknown, options: AnyOptions): Writing {
-    const ticket = new Ticket(this.#client._context.connection._person)
+    const ticket = new Ticket(this.#client._context.connection.person)
     // The ticket follows the update, which ends early if another user signs in.
     ticket._accepted._promise.catch(ignore)
     const settled = ticket._settled._promise.catch(ignore)

@@ -61,7 +61,7 @@ export class Overlay {
     this.#client = client
     this.#definitions = definitions
     // In a busy table, waits end all the time. Their replays are throttled like those of patches.
-    const replay = () => client._hub._together(() => {})
+    const replay = () => client._hub.batch(() => {})
     this._store = new Store((call) => queriesOf(client).map(localOf).forEach(call), replay)
     this._lookups = new Lookups(client._context.connection, this._updates, replay)
     this._store._arrivals._lookups = this._lookups
@@ -73,7 +73,7 @@ export class Overlay {
   /** Runs `change`, replays without throttling, then notifies listeners. */
   _refresh(change = () => {}): void {
     this.#throttle._clear()
-    this.#client._hub._together(change)
+    this.#client._hub.batch(change)
   }
 
   /** Makes the update of a write, without showing it. */
@@ -117,7 +117,7 @@ export class Overlay {
     const update = this._updates.get(write.key)
     const sums = update?._steps?._sums
     const isFindable =
-      this.#client._context.connection._lookup && write.creates?.some((name) => name.includes(TEMPORARY))
+      this.#client._context.connection.supportsLookup && write.creates?.some((name) => name.includes(TEMPORARY))
     return {
       ...write,
       ...(isFindable && { findable: true }),
@@ -248,7 +248,7 @@ export class Overlay {
    */
   _twins(): string[] {
     const isFindable = [...this._updates.values()].some(({ _write }) => _write.findable)
-    if (!isFindable && !this.#client._context.connection._lookup) return []
+    if (!isFindable && !this.#client._context.connection.supportsLookup) return []
     const names = this._store._arrivals._candidates()
     for (const { _write, _found, _question, _touched } of this._updates.values()) {
       if (!_found || _question !== undefined) continue
@@ -310,7 +310,7 @@ export class Overlay {
     const lookups = this._lookups
     const { sentAt = Infinity } = update._write
     if (update._found && !update._named) return []
-    if (!this.#client._context.connection._connected) update._shownAfter = 0
+    if (!this.#client._context.connection.connected) update._shownAfter = 0
     const _isExact = lookups._covers(update)
     // A result that was stored after the write was sent may have its row. The first lookup tells,
     // and until then values do, unless the tab that stored it has left equal rows out.

@@ -1,5 +1,5 @@
 import type { LinkedClient } from '../client/client.js'
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import type { Columns } from '../definitions/tx.js'
 import type { Answer } from '../mutation/request.js'
 import { TEMPORARY } from '../mutation/temporary.js'
@@ -50,7 +50,7 @@ export class Queue {
   #unsubscribe = () => {}
 
   constructor(client: LinkedClient, overlay: Overlay, conflicts: Conflicts) {
-    this._view = createStore(EMPTY, client._hub._tell)
+    this._view = createStore(EMPTY, client._hub.notify)
     this.#connection = client._context.connection
     this.#overlay = overlay
     this.#conflicts = conflicts
@@ -58,7 +58,7 @@ export class Queue {
 
   /** Whether new writes go to the outbox. */
   get _assigned(): boolean {
-    return !!this._outbox && this.#owner === this.#connection._person
+    return !!this._outbox && this.#owner === this.#connection.person
   }
 
   get _hasUnassigned(): boolean {
@@ -78,7 +78,7 @@ export class Queue {
   /** Stores new writes as an author's from now on, first those that waited for one. */
   _assign(author: Author): void {
     this._author = author
-    this.#owner = this.#connection._person
+    this.#owner = this.#connection.person
     this.#items = new WeakMap()
     this._release()
   }
@@ -229,7 +229,7 @@ export class Queue {
     this._outbox = this._author = this.#owner = undefined
     for (const [key, ticket] of this.#tickets) {
       // A write made since the change of user belongs to the next one.
-      if (this.#unassigned.has(key) && ticket._person === this.#connection._person) continue
+      if (this.#unassigned.has(key) && ticket._person === this.#connection.person) continue
       this.#unassigned.delete(key)
       this.#tickets.delete(key)
       ticket._fail(new TidewireError('SIGNED_OUT'))

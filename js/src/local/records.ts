@@ -34,7 +34,7 @@ export class Records {
   }
 
   _observe(ref: RecordRef): Observable<RecordState> {
-    return this.#client._shared(`record ${nameOf(ref.of, ref.id)}`, () => {
+    return this.#client._shared('record', nameOf(ref.of, ref.id), () => {
       const listeners = createListeners<[RecordState]>()
       let state = this.#read(ref)
       let notified = state
@@ -59,7 +59,7 @@ export class Records {
         _check: () => {
           if (observer.getSnapshot() === notified) return
           notified = state
-          this.#client._hub._tell(emit)
+          this.#client._hub.notify(emit)
         },
         _forget() {},
       }

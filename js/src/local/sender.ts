@@ -1,5 +1,5 @@
 import type { LinkedClient } from '../client/client.js'
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import { mergeConflict } from '../mutation/conflict.js'
 import { parseName, temporaries, withoutKeys } from '../mutation/keys.js'
 import { classify, type Problem, post } from '../mutation/request.js'
@@ -41,11 +41,11 @@ export class Sender {
   _ready(wake: () => void): boolean {
     if (!this.#identity._confirmed) {
       // Other tabs may be waiting for this one, even if nothing else here needs a connection.
-      this.#connection._use()
+      this.#connection.connectUnlessStopped()
       return false
     }
     // A connection may not have noticed yet that the network is gone.
-    const ready = (this.#connection._connected && globalThis.navigator?.onLine !== false) || this.#reachable
+    const ready = (this.#connection.connected && globalThis.navigator?.onLine !== false) || this.#reachable
     this.#reachable = false
     if (!ready && !this.#probing) void this.#probe(wake)
     return ready
@@ -81,7 +81,7 @@ export class Sender {
       identity: first.identity,
       signal,
     })
-    const announced = this.#connection._spare
+    const announced = this.#connection.supportsSpare
     const supported = done && (announced || 'canRebase' in done)
     const applied = supported ? (done.results ?? []).filter(({ error }) => !error).length : 0
     this._rebases = applied * (announced && applied === batch.length ? GROWTH : 2)

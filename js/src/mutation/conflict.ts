@@ -24,7 +24,7 @@ const withIncludes = (level: Level): Level[] => [
 
 /** Completes a definition that does not know that the server compares its write with `before`. */
 export function withConflicts(client: QueryHost, name: string, options: AnyOptions): AnyOptions {
-  const compared = client._context.connection._conflicts.get(name)
+  const compared = client._context.connection.conflicts.get(name)
   const { conflict, local, send, steps } = options
   const isComplete = conflict && (local ?? options.write ?? steps)
   if (!compared || send || isComplete) return options

@@ -1,4 +1,4 @@
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import type { Columns } from '../definitions/tx.js'
 import { claimsOf, type Fingerprint, sameIdentity } from '../protocol/identity.js'
 import { createBackoff } from '../util/backoff.js'
@@ -31,7 +31,7 @@ interface Entry {
   readonly _changes: Changes
   readonly _result: Deferred
   readonly _cancelled: AbortController
-  /** The values of the connection's `_cleared` under which its user is still signed in. */
+  /** The values of the connection's `clearedPerson` under which its user is still signed in. */
   readonly _people: readonly unknown[]
   _identity: Fingerprint
   /** Stands in for the identity when no connection has named one. */
@@ -74,7 +74,7 @@ class DirectQueue {
 
   _add(name: string, input: unknown, options: AnyOptions): Writing {
     if (this.#entries.size >= MAX_WRITES) throw new TidewireError('OUTBOX_FULL')
-    const { _person, _cleared } = this.#connection
+    const { person, clearedPerson } = this.#connection
     const entry: Entry = {
       name,
       options,
@@ -84,7 +84,7 @@ class DirectQueue {
       ...this.#seen._inspect(name, options, input),
       _result: new Deferred(),
       _cancelled: new AbortController(),
-      _people: [_person, _cleared],
+      _people: [person, clearedPerson],
       _identity: undefined,
       _progress: {},
     }
@@ -157,10 +157,10 @@ class DirectQueue {
 
   async #attempt(entry: Entry, mayBatch: boolean): Promise<Attempt> {
     const connection = this.#connection
-    if (!entry._people.includes(connection._cleared) || connection._state.getSnapshot().status === 'signed-out')
+    if (!entry._people.includes(connection.clearedPerson) || connection.state.getSnapshot().status === 'signed-out')
       throw new TidewireError('SIGNED_OUT')
-    if (!sameIdentity(entry._identity, connection._identity)) throw new TidewireError('IDENTITY_CHANGED')
-    const run = mayBatch && this.#batchesWrites && connection._spare ? this.#runFrom(entry) : []
+    if (!sameIdentity(entry._identity, connection.identity)) throw new TidewireError('IDENTITY_CHANGED')
+    const run = mayBatch && this.#batchesWrites && connection.supportsSpare ? this.#runFrom(entry) : []
     const mutations = encodeBatch(run)
     if (mutations.length >= MIN_BATCH) return this.#attemptBatch(entry, run.slice(0, mutations.length), mutations)
     const { name, key, input, before, _sentAt: sentAt } = entry
@@ -192,7 +192,7 @@ class DirectQueue {
       const hasSameAuthor =
         entry._identity === first._identity &&
         entry._claims === first._claims &&
-        entry._people.includes(this.#connection._cleared)
+        entry._people.includes(this.#connection.clearedPerson)
       const isNext = run.length ? !entry._started : entry === first
       if (!isNext || !hasSameAuthor || run.length === this.#batchLimit) break
       run.push(entry)
@@ -237,20 +237,20 @@ class DirectQueue {
     })
     const { later, unsent = false } = attempt
     const code = later?.code
-    const renewable = hasToken && this.#connection._tokens._renewable
+    const renewable = hasToken && this.#connection.tokens._renewable
     const final = code === 'IDENTITY_CHANGED' || (code === 'SOCKET_UNAUTHENTICATED' && !renewable)
     return later && final ? { no: later, unsent } : attempt
   }
 
   /** Binds a write to the identity that the server has named, unless it is bound already. */
   #bindIdentity(entry: Entry): void {
-    entry._identity ||= this.#connection._identity
+    entry._identity ||= this.#connection.identity
   }
 
   /** Without a connection, writes are bound to the claims of the first token used after them. */
   #bindClaims(entry: Entry, token: string | undefined): void {
     const claims = claimsOf(token)
-    if (claims && !this.#connection._me) for (const other of this.#entries) other._claims ??= claims
+    if (claims && !this.#connection.me) for (const other of this.#entries) other._claims ??= claims
     if (entry._claims && entry._claims !== claims) throw new TidewireError('IDENTITY_CHANGED')
   }
 

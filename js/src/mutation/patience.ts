@@ -1,4 +1,4 @@
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 
 const PATIENCE_MS = 3000
 /** Browsers keep this many HTTP/1.1 connections to a host, for up to five minutes. */
@@ -18,11 +18,11 @@ const abandoned = /* @__PURE__ */ new WeakMap<Connection, readonly number[]>()
  * write that is merely slow then gets its full time.
  */
 export function watchRequest(connection: Connection, abandon: () => void): () => void {
-  const probe = setTimeout(connection._probe, PATIENCE_MS)
+  const probe = setTimeout(connection.probe, PATIENCE_MS)
   const timer = setInterval(() => {
     const isRecent = (at: number) => Date.now() - at < POOL_MS
     const recent = abandoned.get(connection)?.filter(isRecent) ?? []
-    if (!connection._connected || !isRecent(connection._brokeAt) || recent.length >= POOL_SIZE) return
+    if (!connection.connected || !isRecent(connection.brokeAt) || recent.length >= POOL_SIZE) return
     abandoned.set(connection, [...recent, Date.now()])
     abandon()
   }, PATIENCE_MS)

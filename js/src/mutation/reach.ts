@@ -1,5 +1,5 @@
 import { queriesOf, type QueryHost, type SharedQuery } from '../query/shared-query.js'
-import type { HubQuery } from '../query/hub.js'
+import type { Subscriber } from '../subscription/context.js'
 import type { Position, ServerFrame } from '../protocol/frames.js'
 import { createTimer } from '../util/timer.js'
 
@@ -29,14 +29,13 @@ export function createReach(client: QueryHost, answered: () => void) {
   }
 
   function ask(): void {
-    if (asking || !wanted || !context.connection._connected) return
+    if (asking || !wanted || !context.connection.connected) return
     wanted = false
     asking = true
-    context.connection._queue._control({ type: 'reach', id: String(++asked) })
+    context.connection.queue._control({ type: 'reach', id: String(++asked) })
   }
 
-  const listener: HubQuery = {
-    _qid: undefined,
+  const listener: Subscriber = {
     // Behind the subscriptions.
     onConnect: () => queueMicrotask(ask),
     onDisconnect() {
@@ -80,7 +79,7 @@ export function createReach(client: QueryHost, answered: () => void) {
     _ask(): number {
       if (!used().length) return 0
       wanted = true
-      hub._use(listener, true)
+      hub.attach(listener)
       // Behind all that is subscribed in this task.
       queueMicrotask(ask)
       return asked + 1
@@ -114,7 +113,7 @@ export function createReach(client: QueryHost, answered: () => void) {
       wanted = false
       asking = false
       timer._clear()
-      hub._use(listener, false)
+      hub.detach(listener)
     },
   }
 }

@@ -1,6 +1,6 @@
 /** One attempt at a write over HTTP, and what its response means. */
 
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import type { Columns, RecordId } from '../definitions/tx.js'
 import type { Fingerprint } from '../protocol/identity.js'
 import { TidewireError } from '../util/error.js'
@@ -92,9 +92,9 @@ export function bounded<T>(
 
 /** Throws while the next token may be another user's: only a connection tells whose it is. */
 export function requireUser(connection: Connection): void {
-  if (connection._tokens._taken !== null) return
-  if (connection._connected) connection._signIn()
-  connection._use()
+  if (connection.tokens._taken !== null) return
+  if (connection.connected) connection.signIn()
+  connection.connectUnlessStopped()
   throw new TidewireError('TOKEN_UNAVAILABLE')
 }
 
@@ -124,7 +124,7 @@ const slow = /* @__PURE__ */ new WeakMap<Connection, readonly [key: string | und
 /** Posts to the Tidewire server whose socket is at `url`. Never rejects. */
 export async function post(connection: Connection, url: string | URL, request: Request): Promise<Attempt> {
   const { path = '', body, key, identity } = request
-  const { _tokens: tokens } = connection
+  const { tokens } = connection
   let token: string | undefined
   try {
     requireUser(connection)
@@ -161,7 +161,7 @@ export async function post(connection: Connection, url: string | URL, request: R
     signal.addEventListener('abort', stopWatching)
     const response = await fetch(address, {
       method: 'POST',
-      credentials: connection._credentials,
+      credentials: connection.credentials,
       headers,
       body: JSON.stringify(body),
       signal,
@@ -174,7 +174,7 @@ export async function post(connection: Connection, url: string | URL, request: R
     if (ok && answer) return { done: answer }
     if (status === 401) tokens._refused(token)
     // The claims behind the token have changed. A new connection learns them.
-    if (answer?.code === 'IDENTITY_CHANGED' && !connection._stopped) connection._signIn()
+    if (answer?.code === 'IDENTITY_CHANGED' && !connection.stopped) connection.signIn()
     if (answer) return classify(answer)
     const cause = `a proxy, not the Tidewire server, responded with status ${status}`
     if (status === 413) return { no: new TidewireError('BODY_TOO_LARGE', { cause }) }

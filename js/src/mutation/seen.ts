@@ -78,13 +78,13 @@ export class Seen {
       changes.set(name, Object.fromEntries(Object.keys(columns).map((column) => [column, rows.get(name)?.[column]])))
     }
     // A barrier costs a round trip, which only conflict detection needs.
-    const isDescribed = this.#client._context.connection._conflicts.size > 0
+    const isDescribed = this.#client._context.connection.conflicts.size > 0
     if (changes.size && (isDescribed || [...registry.values()].some(({ options }) => options.conflict))) {
       this.#recent.push({
         _barrier: this.#reach._ask(),
         _identity: identity,
         _changes: changes,
-        _user: this.#client._context.connection._cleared,
+        _user: this.#client._context.connection.clearedPerson,
       })
       if (this.#recent.length > MAX_RECENT) this.#recent.shift()
     }
@@ -92,7 +92,7 @@ export class Seen {
   }
 
   #prune(): void {
-    const user = this.#client._context.connection._cleared
+    const user = this.#client._context.connection.clearedPerson
     this.#recent = this.#recent.filter(({ _barrier, _user }) => _user === user && !this.#reach._has(_barrier))
     if (!this.#recent.length) this.#reach._stop()
   }
@@ -110,7 +110,7 @@ export class Seen {
       if (found) row = query._waiting ? { ...found, ...row } : { ...row, ...found }
     }
     const own = this.#recent.filter(({ _identity }) =>
-      sameIdentity(_identity, this.#client._context.connection._identity),
+      sameIdentity(_identity, this.#client._context.connection.identity),
     )
     return row && Object.assign({}, row, ...own.map(({ _changes }) => _changes.get(nameOf(of, id))))
   }

@@ -1,6 +1,6 @@
 /** One attempt at a write through its mutation's `send` function. */
 
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import { canonical, checksum } from '../util/checksum.js'
 import { inDevelopment, reportMistake } from '../util/development.js'
 import { TidewireError } from '../util/error.js'
@@ -133,7 +133,7 @@ function classifyThrown({ _connection: connection, _options: options }: Call, er
   }
   // Browsers and HTTP libraries tell a network failure only by its message.
   const network = /failed to fetch|fetch failed|load failed|network/i.test(String(error))
-  const offline = globalThis.navigator?.onLine === false || (network && !connection._connected)
+  const offline = globalThis.navigator?.onLine === false || (network && !connection.connected)
   return {
     later: error instanceof TidewireError ? error : new TidewireError('APP_UNAVAILABLE', { cause: String(error) }),
     fault: !offline && !isOutage(response?.status ?? status),

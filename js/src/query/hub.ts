@@ -1,24 +1,28 @@
 import type { Context, Subscriber } from '../subscription/context.js'
 import type { ItemsFrame, PatchFrame, ServerFrame, SnapshotFrame } from '../protocol/frames.js'
+import { createListeners } from '../util/observable.js'
 import type { List } from './list.js'
 import { HOLD_MS, RESUMPTION_ID, Resumption } from './resumption.js'
 
 const MAX_HELD = 256
 
 /** A live query as the hub sees it. */
-export interface HubQuery extends Subscriber {
+export interface HubQuery extends Readonly<Subscriber> {
   /** Its name in the frames of this connection, while it is subscribed. */
-  _qid: string | undefined
-  readonly _sid?: string
-  readonly _waiting?: boolean
-  readonly _list?: List | undefined
-  readonly _kept?: boolean
-  _expectsAnswer?(): boolean
+  readonly _qid: string | undefined
+  /** The id of its subscription, which never changes. */
+  readonly _sid: string
+  /** The server's result. */
+  readonly _list: List | undefined
+  /** Whether the list is not what the server has, as far as it has said. */
+  readonly _waiting: boolean
+  /** It stays subscribed without a listener. */
+  readonly _kept: boolean
+  /** Whether it has a listener, and the server owes it rows. */
+  readonly _expectsAnswer: () => boolean
   /** Its rows, if it is a live window of the same query and paginated list. */
-  _windowOf?(query: string, listName: () => string): List | undefined
+  readonly _windowOf: (query: string, listName: () => string) => List | undefined
 }
-
-type Held = (SnapshotFrame | ItemsFrame | PatchFrame) & { _done?: boolean }
 
 /**
  * The live queries of a client. It takes the frames that are about no channel.
@@ -28,13 +32,35 @@ type Held = (SnapshotFrame | ItemsFrame | PatchFrame) & { _done?: boolean }
  * query wait behind its earlier ones. A frame that is held has not come yet, as far as its query
  * knows: with the connection it is given up, and asked for on the next.
  */
-export function createHub(context: HubContext) {
-  const inUse = new Set<HubQuery>()
+export interface Hub extends Subscriber {
+  /** Connects if necessary. The subscriber gets every frame, after the hub has ordered them. */
+  readonly attach: (subscriber: Subscriber) => void
+  /** Attaches a query, which also takes part in holding frames and in resuming a connection. */
+  readonly attachQuery: (query: HubQuery) => void
+  readonly detach: (subscriber: Subscriber) => void
+  /** Runs `change`, and calls the listeners of all that has changed when it is over. */
+  readonly batch: (change: () => void) => void
+  /** Calls `listeners` when the current batch is over. Outside of a batch, it makes one. */
+  readonly notify: (listeners: () => void) => void
+  /** Calls `listener` after the listeners of each batch. The result stops that. */
+  readonly onBatchEnd: (listener: () => void) => () => void
+  /** Returns the rows of the newest live window of a paginated list. */
+  readonly windowOf: (name: string, listName: () => string) => List | undefined
+  /** Whether the server has announced a snapshot that has not arrived yet. */
+  readonly isReceiving: () => boolean
+}
+
+type Held = (SnapshotFrame | ItemsFrame | PatchFrame) & { _done?: boolean }
+
+export function createHub(context: HubContext): Hub {
+  const subscribers = new Set<Subscriber>()
+  const queries = new Set<HubQuery>() // each is also one of the subscribers
+  const batchEnds = createListeners()
   let held: Held[] = []
   let resumption: Resumption | undefined
   let connections = 0
   let later: Set<() => void> | undefined // what is to be called when all queries have changed
-  const give = (frame: ServerFrame) => self._together(() => [...inUse].forEach((query) => query.onFrame(frame)))
+  const give = (frame: ServerFrame) => self.batch(() => [...subscribers].forEach((subscriber) => subscriber.onFrame(frame)))
 
   /**
    * Shows what is held of commits up to one, whole or not, and what waits for nothing any more.
@@ -45,21 +71,21 @@ export function createHub(context: HubContext) {
     const stay = new Set<string>()
     const go: Held[] = []
     held = held.filter((frame) => (stay.has(frame.qid) || (frame.commit as number) >= open ? stay.add(frame.qid) : !go.push(frame)))
-    self._together(() => go.forEach(give))
+    self.batch(() => go.forEach(give))
   }
 
-  const self = {
+  const self: Hub = {
     /** A connection is there, and the queries have subscribed. */
     onConnect(): void {
       connections++
-      const asked = [...inUse].filter((query) => query._kept || query._expectsAnswer?.())
+      const asked = [...queries].filter((query) => query._kept || query._expectsAnswer())
       const shown = asked.filter(({ _list, _kept }) => _list && !_kept)
-      if (connections < 2 || shown.length < 2 || !context.connection._spare) return
-      context.connection._queue._control({ type: 'reach', id: RESUMPTION_ID })
-      const listOf = (sid: string) => [...inUse].find(({ _sid }) => _sid === sid)?._list
+      if (connections < 2 || shown.length < 2 || !context.connection.supportsSpare) return
+      context.connection.queue._control({ type: 'reach', id: RESUMPTION_ID })
+      const listOf = (sid: string) => [...queries].find(({ _sid }) => _sid === sid)?._list
       resumption = new Resumption(asked.length, listOf, (frames) => {
         resumption = undefined
-        self._together(() => frames.forEach(self.onFrame))
+        self.batch(() => frames.forEach(self.onFrame))
       })
     },
 
@@ -69,19 +95,16 @@ export function createHub(context: HubContext) {
       if (frame.type === 'settled') {
         for (const other of held) if (other.commit === frame.commit) other._done = true
         release()
-      } else if ('sum' in frame && (held.some(({ qid }) => qid === frame.qid) || (frame.commit && [...inUse].some(({ _qid }) => _qid && _qid !== frame.qid)))) {
+      } else if ('sum' in frame && (held.some(({ qid }) => qid === frame.qid) || (frame.commit && [...queries].some(({ _qid }) => _qid && _qid !== frame.qid)))) {
         held.push(frame)
         setTimeout(() => held.includes(frame) && release(frame.commit), HOLD_MS)
         if (held.length > MAX_HELD) release(Infinity)
       } else give(frame)
     },
 
-    /** The rows of the newest live window of a paginated list. */
-    _windowOf: (name: string, listName: () => string): List | undefined =>
-      [...inUse].flatMap((query) => query._windowOf?.(name, listName) ?? []).pop(),
+    windowOf: (name, listName) => [...queries].flatMap((query) => query._windowOf(name, listName) ?? []).pop(),
 
-    /** Whether the server has announced a snapshot that has not arrived yet. */
-    _isReceiving: (): boolean => [...inUse].some(({ _qid, _waiting }) => _qid && _waiting),
+    isReceiving: (): boolean => [...queries].some(({ _qid, _waiting }) => _qid && _waiting),
 
     /** The connection is gone. */
     onDisconnect(): void {
@@ -90,8 +113,7 @@ export function createHub(context: HubContext) {
       resumption = undefined
     },
 
-    /** Runs change, and calls the listeners of all that has changed when it is over. */
-    _together(change: () => void): void {
+    batch(change: () => void): void {
       if (later) {
         change()
         return
@@ -103,22 +125,32 @@ export function createHub(context: HubContext) {
       } finally {
         later = undefined
         for (const call of calls) call()
+        batchEnds._emit()
       }
     },
 
-    /** Calls listeners: when all queries have changed, if several do. */
-    _tell: (call: () => void): void => self._together(() => later?.add(call)),
+    notify: (listeners) => self.batch(() => later?.add(listeners)),
 
-    _use(query: HubQuery, used: boolean): void {
-      if (used) inUse.add(query)
-      else inUse.delete(query)
-      ;(used ? context.attach : context.detach)(query, query)
+    onBatchEnd: batchEnds._on,
+
+    attach(subscriber) {
+      subscribers.add(subscriber)
+      context.attach(subscriber, subscriber)
+    },
+
+    attachQuery(query) {
+      queries.add(query)
+      self.attach(query)
+    },
+
+    detach(subscriber) {
+      subscribers.delete(subscriber)
+      queries.delete(subscriber as HubQuery)
+      context.detach(subscriber, subscriber)
     },
   }
   return self
 }
-
-export type Hub = ReturnType<typeof createHub>
 
 /** How a plugin takes part in the routing of frames. */
 export interface HubPlugin {

@@ -9,6 +9,7 @@ import { decode, type PartFrame, type RowsFrame, type ServerFrame } from '../pro
 import { withPart } from '../protocol/parts.js'
 import type { Entry } from '../connection/queue.js'
 import { createTimer } from '../util/timer.js'
+import type { Writable } from '../util/writable.js'
 import { canonical } from '../util/checksum.js'
 import { CORRECTED, digest, fromItems, fromSnapshot, type List, patched, shortSums, WITHDRAWN } from './list.js'
 import type { QueryPlugin, SharedQuery } from './shared-query.js'
@@ -21,10 +22,10 @@ const OVERDUE_MS = 1000
 /** The one implementation of a live query. The hub hands it frames while it is in use. */
 export function createSharedQuery(context: QueryContext, hub: Hub, name: string, input: unknown, invalid?: TidewireError): SharedQuery {
   const { connection } = context
-  const { _queue: queue } = connection
+  const { queue } = connection
   // Always the same: so the server handles an unsubscribe and what follows it in order.
   const sid = context.nextId()
-  const store = createStore<QueryState<AnyRow>>({ status: 'idle', rows: NONE }, hub._tell)
+  const store = createStore<QueryState<AnyRow>>({ status: 'idle', rows: NONE }, hub.notify)
   let listening = 0
   let list: List | undefined
   let followed = false
@@ -41,7 +42,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
   let denial: TidewireError | undefined // of a policy, while the server keeps the subscription
 
   const patience = createTimer()
-  const repair = createRepair(connection._newBackoff(), ask)
+  const repair = createRepair(connection.newBackoff(), ask)
 
   /** The same for all windows of a paginated list. */
   const listName = () => canonical([name, { ...(input as object), limit: 0, from: 0, reverse: 0 }])
@@ -70,7 +71,8 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
 
   /** Its frames come until the server has answered that it ends. */
   function use(used: boolean): void {
-    hub._use(self, used || leaving > 0)
+    if (used || leaving > 0) hub.attachQuery(self)
+    else hub.detach(self)
   }
 
   function show(): void {
@@ -82,7 +84,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
     const standing: Standing = denial && !waiting ? { status: 'refused', error: denial } : hold._standing(!waiting && !stale && !overlay?._inDoubt, followed)
     const answer = self._lacksRows ? overlay?._provisional : undefined
     const status = answer?.rows.length && standing.status === 'loading' ? 'stale' : standing.status
-    const error = status === 'loading' && self._lacksRows && connection._outage
+    const error = status === 'loading' && self._lacksRows && connection.outage
     const outage = error && { error }
     if (answer && status !== 'refused') store._set({ status, ...outage, ...answer, provisional: true })
     else store._set({ ...standing, ...outage, rows: list ? (overlay?._shown ?? list._rows) : NONE })
@@ -99,7 +101,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
     self._blocked = resolved === undefined
     if (self._blocked) return show()
     const own = list?._epoch === CORRECTED ? list : undefined
-    const offer = first ? (afresh ? own : hub._windowOf(name, listName)) : undefined
+    const offer = first ? (afresh ? own : hub.windowOf(name, listName)) : undefined
     if (first) offered = offer
     spare = askedAsSpare = self._kept
     const request = queue._control(
@@ -135,8 +137,8 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
   function overdue(): void {
     if (!self._expectsAnswer() || self._overlay?._deferred) return
     // On a slow link, the reply to a probe would wait behind a snapshot that is on its way.
-    if (!hub._isReceiving()) connection._probe()
-    hub._together(() => {
+    if (!hub.isReceiving()) connection.probe()
+    hub.batch(() => {
       self._overdue = true
     })
   }
@@ -195,7 +197,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
     show()
   }
 
-  const self: OwnQuery = {
+  const self: Writable<SharedQuery> = {
     name,
     _input: input,
     _sid: sid,
@@ -380,6 +382,3 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
 interface QueryContext extends Context {
   readonly plugin?: QueryPlugin | undefined
 }
-
-/** A query as its own implementation sees it. */
-type OwnQuery = { -readonly [Key in keyof SharedQuery]: SharedQuery[Key] }

@@ -5,18 +5,16 @@ import type { Host } from '../subscription/context.js'
 import type { Standing } from '../subscription/lifecycle.js'
 import type { TidewireError } from '../util/error.js'
 import type { Hub, HubPlugin, HubQuery } from './hub.js'
-import type { List } from './list.js'
 import type { QueryState } from './state.js'
 
 /**
  * The one object for a query's name and input. Only `createSharedQuery` assigns its properties.
  * Applications hold it as a `LiveQuery`, so its other members have a leading underscore.
  */
-export interface SharedQuery extends Readonly<HubQuery> {
+export interface SharedQuery extends HubQuery {
   readonly name: string
   readonly drifts: number
   readonly _input: unknown
-  readonly _sid: string
 
   /** The shape in its definition. */
   readonly _declared: Shape | undefined
@@ -32,16 +30,10 @@ export interface SharedQuery extends Readonly<HubQuery> {
   /** The size of its window by the rows that a server has read, until there is a shape. */
   readonly _window: number | undefined
 
-  /** The server's result. */
-  readonly _list: List | undefined
   /** Whether it has no result, or one that a correction has emptied. */
   readonly _lacksRows: boolean
-  /** Whether the list is not what the server has, as far as it has said. */
-  readonly _waiting: boolean
   readonly _status: Standing['status']
   readonly _listening: boolean
-  /** It stays subscribed without a listener. */
-  readonly _kept: boolean
   /** It has waited a second for the server. */
   readonly _overdue: boolean
   /** Its input has a temporary key, so it is not subscribed yet. */
@@ -54,8 +46,6 @@ export interface SharedQuery extends Readonly<HubQuery> {
   readonly subscribe: (run: (state: QueryState<AnyRow>) => void, now?: boolean) => () => void
   /** Whether it has no listener, and does not follow the server. */
   readonly _unused: () => boolean
-  /** Whether it has a listener, and the server owes it rows. */
-  readonly _expectsAnswer: () => boolean
   /** Whether a state has the rows that the server has, even if the server calls them stale. */
   readonly _arrived: (state: QueryState<AnyRow>) => boolean
   /** Calls `done` once no row that has arrived is hidden for a moment by `tidewire/local`. */
@@ -136,8 +126,4 @@ export interface QueryHost extends Host {
 }
 
 /** The live queries that a client knows. */
-export function queriesOf(client: { _each(call: (one: object) => void): void }): SharedQuery[] {
-  const queries: SharedQuery[] = []
-  client._each((one) => 'drifts' in one && queries.push(one as SharedQuery))
-  return queries
-}
+export const queriesOf = (client: Pick<Host, '_entries'>) => client._entries('query') as SharedQuery[]

@@ -1,7 +1,7 @@
 import type { Client, LinkedClient } from '../client/client.js'
 import type { Entry } from '../connection/queue.js'
 import type { ChangedFrame, ServerFrame } from '../protocol/frames.js'
-import type { HubQuery } from '../query/hub.js'
+import type { Subscriber } from '../subscription/context.js'
 
 /** The ticket of a response whose statements the backend could not register. */
 export const NO_TICKET = 'none'
@@ -38,8 +38,7 @@ export class Signals {
 
   readonly #client: LinkedClient
   readonly #waits = new Map<string, Wait>()
-  readonly #receiver: HubQuery = {
-    _qid: undefined,
+  readonly #receiver: Subscriber = {
     onConnect: () => {
       for (const [sid, wait] of this.#waits) this.#subscribe(sid, wait)
     },
@@ -60,13 +59,13 @@ export class Signals {
     const wait: Wait = { ticket, listener }
     this.#waits.set(sid, wait)
     if (ticket.ticket === NO_TICKET) this.#giveUp(sid)
-    else if (context.connection._connected) this.#subscribe(sid, wait)
-    hub._use(this.#receiver, true)
+    else if (context.connection.connected) this.#subscribe(sid, wait)
+    hub.attach(this.#receiver)
     return () => this.#cancel(sid)
   }
 
   #subscribe(sid: string, wait: Wait): void {
-    const { _welcome: welcome, _queue: queue, _state: state } = this.#client._context.connection
+    const { welcome, queue, state } = this.#client._context.connection
     if (wait.request) return
     // The worker that tabs share may be of an earlier release, as long as one of its tabs is open.
     const isRelayed = state.getSnapshot().tabs !== 'shared' || welcome?.relaysTickets
@@ -75,7 +74,7 @@ export class Signals {
   }
 
   #cancel(sid: string): void {
-    const { _queue: queue } = this.#client._context.connection
+    const { queue } = this.#client._context.connection
     const request = this.#remove(sid)?.request
     if (!request) return
     const wasUnsent = queue._withdraw(request)
@@ -99,7 +98,7 @@ export class Signals {
   #remove(sid: string): Wait | undefined {
     const wait = this.#waits.get(sid)
     this.#waits.delete(sid)
-    if (!this.#waits.size) this.#client._hub._use(this.#receiver, false)
+    if (!this.#waits.size) this.#client._hub.detach(this.#receiver)
     return wait
   }
 }

@@ -20,20 +20,20 @@ export const temporary = (cause: unknown) =>
 
 /** Returns the token for a request. It throws while nobody knows whose the next token is. */
 export async function tokenOf({ _context: { connection } }: Host): Promise<string | undefined> {
-  connection._use()
+  connection.connectUnlessStopped()
   try {
-    if (connection._stopped) throw connection._stopped
+    if (connection.stopped) throw connection.stopped
     requireUser(connection)
-    return connection._tokens._taken ?? (await connection._tokens._take())
+    return connection.tokens._taken ?? (await connection.tokens._take())
   } catch (error) {
-    throw connection._stopped ?? temporary(error)
+    throw connection.stopped ?? temporary(error)
   }
 }
 
 /** Returns the error of a response. It has `retryAfterMs` if another attempt can help. */
 export function errorOf(client: Host, token: string | undefined, problem: Problem): TidewireError {
   const { status, code = 'CONNECTION_FAILED', detail } = problem
-  if (status === 401) client._context.connection._tokens._refused(token)
+  if (status === 401) client._context.connection.tokens._refused(token)
   const temporary = status === 401 || status === 429 || status >= 500
   return new TidewireError(code, { retryAfterMs: temporary ? 0 : undefined, ...problem, cause: detail })
 }
@@ -45,13 +45,13 @@ export function closeStream(client: Host, name: string): Promise<void> {
 
 async function closeWithRetries(client: Host, name: string, signal: AbortSignal): Promise<void> {
   const { connection } = client._context
-  const backoff = connection._newBackoff()
+  const backoff = connection.newBackoff()
   for (;;) {
     try {
       const token = await tokenOf(client)
       const response = await fetch(addressOf(client, name), {
         method: 'POST',
-        credentials: connection._credentials,
+        credentials: connection.credentials,
         headers: { 'Stream-Closed': 'true', ...(token && { Authorization: `Bearer ${token}` }) },
         signal,
       }).catch((error: unknown) => Promise.reject(temporary(error)))
@@ -59,7 +59,7 @@ async function closeWithRetries(client: Host, name: string, signal: AbortSignal)
       throw errorOf(client, token, { ...(await response.json().catch(() => {})), status: response.status })
     } catch (error) {
       const { retryAfterMs } = error as TidewireError
-      if (signal.aborted || connection._stopped || retryAfterMs === undefined) throw error
+      if (signal.aborted || connection.stopped || retryAfterMs === undefined) throw error
       await new Promise((resolve) => setTimeout(resolve, retryAfterMs + backoff._next()))
     }
   }

@@ -33,7 +33,7 @@ export async function* iterate(
       if (error) throw error
       if (next < values.length) yield values[next++]
       else if (closedBy) return complete(closedBy)
-      else if (connection._stopped) throw connection._stopped
+      else if (connection.stopped) throw connection.stopped
       else
         await new Promise<void>((resolve) => {
           wake = resolve

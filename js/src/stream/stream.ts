@@ -42,9 +42,8 @@ export function stateOf<Value>({ values, closedBy }: InitialStream<Value>): Stre
 }
 
 export function sharedStream(client: Host, name: string, initial?: InitialStream) {
-  // No channel's name has a space, and a query's key begins with a bracket.
-  const stream = client._shared(`stream ${name}`, () => createSharedStream(client, name))
-  if (initial?.name === name && belongsTo(initial, client._context.connection._person)) stream._begin(initial)
+  const stream = client._shared('stream', name, () => createSharedStream(client, name))
+  if (initial?.name === name && belongsTo(initial, client._context.connection.person)) stream._begin(initial)
   return stream
 }
 
@@ -60,7 +59,7 @@ function createSharedStream(client: Host, name: string) {
   const { _context: context } = client
   const { connection } = context
   const channel = `stream/${name}`
-  const backoff = connection._newBackoff()
+  const backoff = connection.newBackoff()
   const retry = createTimer()
   let cursor = cursorAt()
   let attempt: Attempt | undefined
@@ -101,9 +100,9 @@ function createSharedStream(client: Host, name: string) {
   }
 
   function read(): void {
-    if (!connection._connected) return
+    if (!connection.connected) return
     endAttempt()
-    if (connection._welcome?.streams) {
+    if (connection.welcome?.streams) {
       attempt = subscribe(context, channel, cursor, follower)
       return
     }
@@ -177,7 +176,7 @@ function createSharedStream(client: Host, name: string) {
 
   function showInterrupted(): void {
     const followed = state().status === 'live' || state().status === 'stale'
-    if (!isOver()) store._set({ ...state(), status: connection._stopped ? 'idle' : followed ? 'stale' : 'loading' })
+    if (!isOver()) store._set({ ...state(), status: connection.stopped ? 'idle' : followed ? 'stale' : 'loading' })
   }
 
   function endAttempt(): void {

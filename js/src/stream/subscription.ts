@@ -28,7 +28,7 @@ export interface Attempt {
 
 /** Subscribes to a stream on the client's connection, as to a channel with history. */
 export function subscribe(context: Context, channel: string, cursor: Cursor, follower: Follower): Attempt {
-  const { _queue: queue } = context.connection
+  const { queue } = context.connection
   const sid = context.nextId()
   let phase: 'asking' | 'reading' | 'standby' | 'ended' = 'asking'
   const retry = () => follower._failed(new TidewireError('UNSUBSCRIBED', { retryAfterMs: 0 }))

@@ -1,5 +1,6 @@
-import type { Connection, ConnectionOptions } from '../connection/connection.js'
+import type { ConnectionOptions } from '../connection/connection.js'
 import type { ConnectionState } from '../connection/state.js'
+import type { Connection } from '../connection/types.js'
 import type { ServerFrame } from '../protocol/frames.js'
 import type { Observable } from '../util/observable.js'
 
@@ -27,11 +28,21 @@ export interface Context {
   freeze<T>(value: T): T
 }
 
+/** What a client keeps for all who ask for the same. */
+export interface Shared {
+  /** Another user has come: nothing of the one before stays. */
+  _forget(): void
+}
+
+export type SharedKind = 'channel' | 'query' | 'record' | 'stream'
+
 /** A client as the layers below it see it. */
 export interface Host {
   readonly connection: Observable<ConnectionState>
   readonly _context: Context
   readonly _options: ConnectionOptions & { readonly batchWrites?: boolean | undefined }
-  _shared<T extends { _forget(): void }>(key: string, make: () => T): T
-  _each(call: (one: object) => void): void
+  /** Returns the cached entry of a kind with a key. `make` makes it if there is none. */
+  _shared<T extends Shared>(kind: SharedKind, key: string, make: () => T): T
+  /** Returns the cached entries of a kind, the oldest first. */
+  _entries(kind: SharedKind): Shared[]
 }

@@ -1,5 +1,5 @@
 import { warn } from '../util/warn.js'
-import type { Connection } from '../connection/connection.js'
+import type { Connection } from '../connection/types.js'
 import { TidewireError } from '../util/error.js'
 import { createTimer } from '../util/timer.js'
 
@@ -90,7 +90,7 @@ export function createHold(connection: Connection, held: Held, invalid?: Tidewir
       const next = held._wanted()
       used = next > 0
       if (used) held._use(true)
-      if (connection._connected && next !== self._level) {
+      if (connection.connected && next !== self._level) {
         clear()
         self._level = next
         held._ask(next)
@@ -127,7 +127,7 @@ export function createHold(connection: Connection, held: Held, invalid?: Tidewir
     /** The standing, if what there is is `live`, or if it `followed` the server before. */
     _standing(live: boolean, followed: boolean): Standing {
       if (refusal) return { status: 'refused', ...refusal }
-      return { status: !used || connection._stopped ? 'idle' : live ? 'live' : followed ? 'stale' : 'loading' }
+      return { status: !used || connection.stopped ? 'idle' : live ? 'live' : followed ? 'stale' : 'loading' }
     },
   }
   return self

@@ -131,12 +131,12 @@ export function createTestClient({ user, claims, local }: TestClientOptions = {}
 
   // A stream's `stop` is an HTTP request, which the stub's socket would not see.
   const { _shared: shared } = linked
-  linked._shared = (key, make) =>
-    shared(key, () => {
+  linked._shared = (kind, key, make) =>
+    shared(kind, key, () => {
       const made = make()
-      if (!key.startsWith('stream ')) return made
+      if (kind !== 'stream') return made
       const stop = () => {
-        server._streams._stop(key.replace(' ', '/'))
+        server._streams._stop(`stream/${key}`)
         return flush()
       }
       return Object.assign(made, { stop })

@@ -33,7 +33,7 @@ export function stubLocal(options: LocalOptions, run: Run): LocalOption {
     }
   }
   return (client) => {
-    const ready = () => client._context.connection._connected
+    const ready = () => client._context.connection.connected
     const outbox: typeof createOutbox = (real) => createOutbox({ ...real, send, ready })
     return createLocal(client, { storage: memoryStorage(), ...options }, outbox)
   }

@@ -8,7 +8,7 @@ import { HttpSocket } from './http-socket.js'
 import { type Closed, LOST, MOVING, type Socket, type TransportOptions, type WebSocketLike } from './types.js'
 
 const TRANSPORTS: readonly TransportName[] = ['websocket', 'stream', 'poll']
-// A WebSocket has this long before HTTP competes with it. socket/connection.ts has the same figure.
+// A WebSocket has this long before HTTP competes with it. connection/connection.ts has that figure.
 const HEAD_START_MS = 3000
 // WebSocket is tried one last time within this range, when a crowd of reconnects has passed.
 const LAST_TRY_MIN_MS = 30_000

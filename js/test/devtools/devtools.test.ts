@@ -92,7 +92,7 @@ it('follows a write until the lists have it, and is the same object while nothin
   const runs = vi.fn()
   report.subscribe(runs)
   const before = report.getSnapshot()
-  ;(client as LinkedClient)._hub._together(() => {})
+  ;(client as LinkedClient)._hub.batch(() => {})
   expect(report.getSnapshot()).toBe(before)
   expect(runs).toHaveBeenCalledTimes(1)
 

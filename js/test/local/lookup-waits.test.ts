@@ -48,7 +48,7 @@ describe.each([false, true])('with instant: %s', (instant) => {
     ],
     ['a refusal', ({ reply }) => reply({ type: 'unsubscribed', code: 'TOPIC_FORBIDDEN' })],
     ['a sign-out', (_, { client }) => client.signOut()],
-    ['a sign-out in another tab', (_, { client }) => (client as LinkedClient)._context.connection._signOut()],
+    ['a sign-out in another tab', (_, { client }) => (client as LinkedClient)._context.connection.signOut()],
     ['a sign-out that discards writes', (_, { client }) => client.signOut({ unsent: 'discard' })],
     [
       'another user',

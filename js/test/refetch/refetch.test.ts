@@ -7,8 +7,9 @@ import {
   type QueryObserverOptions,
 } from '@tanstack/query-core'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { LinkedClient } from '../../src/client/client.js'
+import type { ConnectionState } from '../../src/connection/state.js'
 import { keepFresh, whenChanged } from '../../src/refetch/index.js'
+import type { Store } from '../../src/util/observable.js'
 import { type Sent, World } from '../support/fake.js'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -163,7 +164,7 @@ describe('keepFresh', () => {
 
   it('sends no ticket through the shared worker of an earlier release', async () => {
     const page = await Page.open()
-    const { _state: state } = (page.client as LinkedClient)._context.connection
+    const state = page.client.connection as Store<ConnectionState>
     state._set({ ...state.getSnapshot(), tabs: 'shared' })
     page.observe('a')
     await pass(1100)

@@ -54,7 +54,7 @@ function entryOf(row: ShownRow, show: (part: Part) => Part): ChatEntry {
 /** Returns what a chat shows before anybody subscribes. It opens no stream, so a server can too. */
 function firstState(client: LinkedClient, options: ChatOptions): State {
   const { initial, query } = options
-  if (!initial || !belongsTo(initial, client._context.connection._person))
+  if (!initial || !belongsTo(initial, client._context.connection.person))
     return { messages: [], status: 'loading', error: undefined, ...windowOf(NO_ROWS) }
   const stored = firstRows(query, initial) as readonly StoredChatRow[]
   const view = viewOf(stored, initial.window, (query.input ?? {}) as Position)
@@ -173,7 +173,7 @@ class LiveChat {
     for (const pending of this.#pending) {
       const version = rows.find(({ id }) => id === replyIdOf(pending._id))?.version ?? 0
       const isShown = pending._version !== undefined && version >= pending._version
-      if (isShown || pending._person !== this.#client._context.connection._person) this.#pending.delete(pending)
+      if (isShown || pending._person !== this.#client._context.connection.person) this.#pending.delete(pending)
     }
     const unsaved = [...this.#pending].flatMap(({ _id, _question }) =>
       _question && !rows.some(({ id }) => id === _id) ? _question : [],
@@ -221,7 +221,7 @@ class LiveChat {
 
   /** Sends an action, and keeps it pending until the rows show it. */
   async #act(action: Action, question?: ChatEntry) {
-    const pending: Pending = { _id: action.id, _person: this.#client._context.connection._person, _question: question }
+    const pending: Pending = { _id: action.id, _person: this.#client._context.connection.person, _question: question }
     const answer = this.#post(action)
     pending._answered = answer.catch(() => {})
     this.#pending.add(pending)

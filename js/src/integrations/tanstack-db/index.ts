@@ -93,7 +93,7 @@ export function tidewireCollectionOptions<Row extends object, Key extends string
           before = now
           if (ready) return
           // Without `instant`, the provisional rows of a page that is offline are all that it gets.
-          const isEarly = provisional && (context.plugin?.instant || (context.connection._connected && globalThis.navigator?.onLine !== false))
+          const isEarly = provisional && (context.plugin?.instant || (context.connection.connected && globalThis.navigator?.onLine !== false))
           ready = status === 'live' || (status === 'stale' && !isEarly)
           if (ready) markReady()
           else if (status === 'refused') markError(error)

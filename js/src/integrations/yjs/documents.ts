@@ -93,7 +93,7 @@ export class Documents {
       this.#client._context.unsavedDocuments = () => this.#unsavedInPage()
       this.#client.connection.subscribe((state) => this.#follow(state, identity))
     }
-    if (!this.#identity._confirmed) this.#client._context.connection._use()
+    if (!this.#identity._confirmed) this.#client._context.connection.connectUnlessStopped()
   }
 
   /** Waits for the edits that can be saved, and returns the names of the unsaved documents. */
@@ -241,7 +241,7 @@ export class Documents {
       copy: this.#copyOf(entry),
       user: this.#user,
       socket: this.#socket,
-      backoff: connection._newBackoff(),
+      backoff: connection.newBackoff(),
       persist: entry.persist,
       limited: entry.limited,
       inherits: !entry.isFresh,
@@ -251,7 +251,7 @@ export class Documents {
         entry.store._set({ ...state, setAside: entry.store.getSnapshot().setAside })
         if (!entry.store._busy()) this.#closeIfDone(entry)
       },
-      doubtUser: connection._signIn,
+      doubtUser: connection.signIn,
       uncertain: (content) => this.#putAside(entry, content),
       denied: () => this.#eraseSetAside(entry),
       confirmed: () => void this.#showWithheldSetAside(entry),
@@ -301,7 +301,7 @@ export class Documents {
       user: this.#user ?? '',
       prefix: this.#prefix,
       socket: this.#socket,
-      backoff: this.#client._context.connection._newBackoff(),
+      backoff: this.#client._context.connection.newBackoff(),
       isOpen: (database) =>
         [...this.#entries.values()].some((one) => one.persist && this.#databaseOf(one) === database),
     })

@@ -57,7 +57,7 @@ export class DocumentSocket {
 
   constructor(client: LinkedClient) {
     this.#client = client
-    this.#backoff = client._context.connection._newBackoff()
+    this.#backoff = client._context.connection.newBackoff()
   }
 
   get isOpen(): boolean {
@@ -107,7 +107,7 @@ export class DocumentSocket {
 
   /** Returns the client's token, or a new one if that is stale. It is empty without a token. */
   async token(): Promise<string> {
-    const tokens = this.#client._context.connection._tokens
+    const tokens = this.#client._context.connection.tokens
     const token = await tokens._take()
     this.#lastToken = tokens._renewable && token === this.#staleToken ? await tokens._next() : token
     this.#staleToken = undefined

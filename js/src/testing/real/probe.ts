@@ -23,7 +23,7 @@ async function connected<T>(options: ClientOptions, run: Run<T>, signal?: AbortS
   signal?.addEventListener('abort', abort)
   // A test server does not come back, so a failed connection is not tried again.
   core.connection.subscribe((state) => {
-    const error = core._context.connection._stopped ?? ('error' in state && state.error)
+    const error = core._context.connection.stopped ?? ('error' in state && state.error)
     if (error) outcome._reject(error)
   })
   try {
@@ -41,7 +41,9 @@ export function readNow(options: ClientOptions, ref: QueryRef<unknown>, signal?:
     const hub = createHub(core._context)
     core._context.queries = hub
     const input = JSON.parse(encodeInput(ref.input ?? {}))
-    const query = core._shared('query', () => createSharedQuery(core._context, hub, ref.query, input, undefined))
+    const query = core._shared('query', ref.query, () =>
+      createSharedQuery(core._context, hub, ref.query, input, undefined),
+    )
     // The server may have had the result already, and its change feed may be behind.
     const reach = createReach({ ...core, _hub: hub } as unknown as LinkedClient, check)
     let barrier = 0
