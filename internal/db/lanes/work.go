@@ -35,8 +35,8 @@ type Work struct {
 	Second bool
 	// Unprepared marks statements that the database should plan for their arguments.
 	Unprepared bool
-	// Declared marks a declared write. It runs no function of the application, so it never pauses
-	// for long between its statements.
+	// Declared marks a declared write. Only a row policy of the application can run between its
+	// statements, so it gets a shorter idle limit, which also ends a policy that blocks.
 	Declared bool
 	// Setback is how the last attempt has ended. It is zero before the first.
 	Setback Setback
