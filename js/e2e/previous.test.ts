@@ -13,6 +13,8 @@ import { DemoServer } from './server.js'
 
 declare const page: Page
 
+const KEY = 'e2e-key-of-the-backend'
+
 let browser: Browser
 let server: DemoServer
 let site: Fixture
@@ -26,6 +28,7 @@ beforeAll(async () => {
   browser = await launch()
   server = await DemoServer.start(`
 database: sqlite:${database}
+backend_keys: [{name: e2e, key: ${KEY}}]
 auth: {jwt: {secret: ${SECRET}}}
 channels: [{pattern: 'room.*', guard: public, presence: true, history: {size: 10, ttl: 1h}}]
 entities: [{name: card, from: cards, visible: 'TRUE', write: 'TRUE', writable: [title]}]
@@ -60,6 +63,29 @@ it.each(['alone', 'share'])('the previous client works against this server, tabs
   )
   await shows({ titles: ['b'], message: tabs, pending: 0, failed: [] })
   expect(sql('SELECT title FROM cards')).toBe('b')
+})
+
+it.each([
+  ['previous', '../testdata/previous/relay.js'],
+  ['current', 'relay/worker.ts'],
+])('a previous and a current tab share one connection in the %s worker', async (_, worker) => {
+  const globals = { token: sign({ sub: 'ann', org: 1 }) }
+  const shared = await Fixture.serve(server.url, 'board.ts', { scripts: { '/relay.js': worker }, globals })
+  onTestFinished(() => shared.stop())
+  const context = await browser.newContext()
+  onTestFinished(() => context.close())
+  await allowSlowWorker(context)
+  const [old, current] = [await context.newPage(), await context.newPage()]
+  await old.goto(`${shared.url}/?previous&share`)
+  await shows({ status: 'live', tabs: 'shared' }, old)
+  await current.goto(`${shared.url}/?share`)
+  await shows({ status: 'live', tabs: 'shared' }, current)
+
+  await old.evaluate(() => page.add('a').settled)
+  await current.evaluate(() => page.add('b').settled)
+  for (const one of [old, current]) await shows({ titles: ['a', 'b'], pending: 0 }, one)
+  const stats = () => fetch(`${server.url}/v1/stats`, { headers: { authorization: `Bearer ${KEY}` } })
+  await expect.poll(async () => (await stats()).json()).toMatchObject({ connections: 1 })
 })
 
 it('a previous and a current tab share one outbox', async () => {
