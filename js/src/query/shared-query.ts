@@ -1,4 +1,4 @@
-/** The contracts of a live query: what the layers above may read of it, and what it asks of them. */
+/** The contracts of a live query: what higher layers may read of it, and what it asks of them. */
 import type { AnyRow, InitialRows, QueryRef } from '../definitions/definitions.js'
 import type { Origin, RowsFrame, Shape } from '../protocol/frames.js'
 import type { Host } from '../subscription/context.js'
