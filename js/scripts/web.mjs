@@ -89,6 +89,8 @@ const releasedNames = {
 const console = path('internal/server/console/web/')
 await pages('internal/server/console', { tidewire: `${console}tidewire.ts`, fallback: path('js/src/transport/race.ts'), start: `${console}start.ts`, style: `${console}style.css` }, ['index.html', 'icon.svg'], {
   ...releasedNames,
+  // Otherwise esbuild names each lazily initialized module by the path of its source.
+  minifyIdentifiers: true,
   plugins: [fallbackApart],
   define: { ...shared.define, TIDEWIRE_ALONE: 'true' },
   // The page uses the client that everybody gets. There is no worker beside that one: its pages do not share a connection.
