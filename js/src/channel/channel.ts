@@ -1,3 +1,4 @@
+import type { Subscriber } from '../subscription/context.js'
 import type { ChannelContext, Published, PublishOptions } from './publisher.js'
 import { createMessages, type Message, type Messages, type MessagesOptions } from './messages.js'
 import { TidewireError } from '../util/error.js'
@@ -168,7 +169,7 @@ export function createSharedChannel(name: string, context: ChannelContext) {
       name,
       _wanted: wanted,
       _ask: ask,
-      _use: (used) => (used ? context.attach : context.detach)(name, self),
+      _use: (used) => (used ? context.attach : context.detach)(name, subscriber),
       _show: show,
       _busy: () => state._busy() || list._busy(),
     },
@@ -375,40 +376,7 @@ export function createSharedChannel(name: string, context: ChannelContext) {
     return published
   }
 
-  const self = {
-    name,
-    state,
-    roster,
-    publish,
-    messages: list._open,
-    presence: roster._open,
-
-    on<E extends keyof ChannelEvents>(event: E, listener: (event: ChannelEvents[E]) => void, { since, last: newest, ack, signal }: MessageOptions = {}): () => void {
-      // While the list misses something it goes on where it was, and the listener with it.
-      const begins = event === 'message' && !events.message._busy() && (since || newest) && (!list._wanted || (live && !locating))
-      const off = events[event]._on((ack ? (message: Message) => handle(listener as (message: Message) => unknown, message) : listener) as never)
-      if (ack) acks = true
-      if (begins) {
-        position = since
-        last = newest
-        began = !!since
-        locate()
-      } else askToAck()
-      listening++
-      const dispose = disposer(() => {
-        off()
-        listening--
-        hold._changed()
-      }, signal)
-      hold._changed()
-      return dispose
-    },
-
-    /** Where the listeners are. */
-    get _position(): Position | undefined {
-      return position
-    },
-
+  const subscriber: Subscriber = {
     onConnect: hold._settle,
     onReauthorize: hold._again,
 
@@ -416,15 +384,6 @@ export function createSharedChannel(name: string, context: ChannelContext) {
       if (!hold._level && !wanted()) return
       end()
       hold._lost()
-    },
-
-    /** Another user has come: nothing of the one before stays. */
-    _forget(): void {
-      position = last = initial = undefined
-      began = keeps = false
-      state._set(hold._standing(live, false))
-      list._forget()
-      roster._forget()
     },
 
     /**
@@ -489,6 +448,52 @@ export function createSharedChannel(name: string, context: ChannelContext) {
           }
         }
       }
+    },
+  }
+
+  const self = {
+    name,
+    /** Asks the server for what the listeners want now, without the usual delay. */
+    _settle: hold._settle,
+    state,
+    roster,
+    publish,
+    messages: list._open,
+    presence: roster._open,
+
+    on<E extends keyof ChannelEvents>(event: E, listener: (event: ChannelEvents[E]) => void, { since, last: newest, ack, signal }: MessageOptions = {}): () => void {
+      // While the list misses something it goes on where it was, and the listener with it.
+      const begins = event === 'message' && !events.message._busy() && (since || newest) && (!list._wanted || (live && !locating))
+      const off = events[event]._on((ack ? (message: Message) => handle(listener as (message: Message) => unknown, message) : listener) as never)
+      if (ack) acks = true
+      if (begins) {
+        position = since
+        last = newest
+        began = !!since
+        locate()
+      } else askToAck()
+      listening++
+      const dispose = disposer(() => {
+        off()
+        listening--
+        hold._changed()
+      }, signal)
+      hold._changed()
+      return dispose
+    },
+
+    /** Where the listeners are. */
+    get _position(): Position | undefined {
+      return position
+    },
+
+    /** Another user has come: nothing of the one before stays. */
+    _forget(): void {
+      position = last = initial = undefined
+      began = keeps = false
+      state._set(hold._standing(live, false))
+      list._forget()
+      roster._forget()
     },
   }
   if (invalid) show()

@@ -186,7 +186,7 @@ export class TidewireTransport implements DataBusTransport<TidewireConfig> {
       channel,
       end() {
         for (const off of offs) off()
-        channel.onConnect()
+        channel._settle()
       },
     }
     return subscription

@@ -80,7 +80,7 @@ export class FirstResults {
         this.#give(query, snapshot)
         this.#arrivals._restart(local)
       }
-      for (const frame of later) query.onFrame(frame)
+      for (const frame of later) query._subscriber.onFrame(frame)
       query._show()
       released()
     }
@@ -106,7 +106,7 @@ export class FirstResults {
 
   #give(query: SharedQuery, frame: RowsFrame): void {
     this.#releasing = frame
-    query.onFrame(frame)
+    query._subscriber.onFrame(frame)
     this.#releasing = undefined
   }
 

@@ -73,7 +73,7 @@ export class Keeper {
     this.#trim()
     // Queries subscribe in the order in which they came into use, and the open ones go first.
     for (const query of this.#kept.keys()) {
-      hub.detach(query)
+      hub.detachQuery(query)
       hub.attachQuery(query)
     }
     queueMicrotask(() => context.connection.queue._control({ type: 'reach', id: REACH_ID }))

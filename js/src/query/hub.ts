@@ -7,7 +7,9 @@ import { HOLD_MS, RESUMPTION_ID, Resumption } from './resumption.js'
 const MAX_HELD = 256
 
 /** A live query as the hub sees it. */
-export interface HubQuery extends Readonly<Subscriber> {
+export interface HubQuery {
+  /** Takes its frames, and the events of the connection. */
+  readonly _subscriber: Subscriber
   /** Its name in the frames of this connection, while it is subscribed. */
   readonly _qid: string | undefined
   /** The id of its subscription, which never changes. */
@@ -33,11 +35,15 @@ export interface HubQuery extends Readonly<Subscriber> {
  * knows: with the connection it is given up, and asked for on the next.
  */
 export interface Hub extends Subscriber {
-  /** Connects if necessary. The subscriber gets every frame, after the hub has ordered them. */
+  /**
+   * Connects if necessary. The subscriber gets the hub's frames once they are ordered, except for
+   * `settled`.
+   */
   readonly attach: (subscriber: Subscriber) => void
+  readonly detach: (subscriber: Subscriber) => void
   /** Attaches a query, which also takes part in holding frames and in resuming a connection. */
   readonly attachQuery: (query: HubQuery) => void
-  readonly detach: (subscriber: Subscriber) => void
+  readonly detachQuery: (query: HubQuery) => void
   /** Runs `change`, and calls the listeners of all that has changed when it is over. */
   readonly batch: (change: () => void) => void
   /** Calls `listeners` when the current batch is over. Outside of a batch, it makes one. */
@@ -54,7 +60,7 @@ type Held = (SnapshotFrame | ItemsFrame | PatchFrame) & { _done?: boolean }
 
 export function createHub(context: HubContext): Hub {
   const subscribers = new Set<Subscriber>()
-  const queries = new Set<HubQuery>() // each is also one of the subscribers
+  const queries = new Set<HubQuery>()
   const batchEnds = createListeners()
   let held: Held[] = []
   let resumption: Resumption | undefined
@@ -138,15 +144,19 @@ export function createHub(context: HubContext): Hub {
       context.attach(subscriber, subscriber)
     },
 
-    attachQuery(query) {
-      queries.add(query)
-      self.attach(query)
-    },
-
     detach(subscriber) {
       subscribers.delete(subscriber)
-      queries.delete(subscriber as HubQuery)
       context.detach(subscriber, subscriber)
+    },
+
+    attachQuery(query) {
+      queries.add(query)
+      self.attach(query._subscriber)
+    },
+
+    detachQuery(query) {
+      queries.delete(query)
+      self.detach(query._subscriber)
     },
   }
   return self

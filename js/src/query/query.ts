@@ -1,4 +1,4 @@
-import type { Context } from '../subscription/context.js'
+import type { Context, Subscriber } from '../subscription/context.js'
 import type { Hub } from './hub.js'
 import type { AnyRow, InitialRows } from '../definitions/definitions.js'
 import { TidewireError } from '../util/error.js'
@@ -72,7 +72,7 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
   /** Its frames come until the server has answered that it ends. */
   function use(used: boolean): void {
     if (used || leaving > 0) hub.attachQuery(self)
-    else hub.detach(self)
+    else hub.detachQuery(self)
   }
 
   function show(): void {
@@ -197,8 +197,77 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
     show()
   }
 
+  const subscriber: Subscriber = {
+    onConnect: hold._settle,
+    onReauthorize: hold._again,
+
+    // An answer may have been lost. Asking again would restart one that is arriving in parts.
+    onHeartbeat(): void {
+      if (!waiting || parts || self._overlay?._deferred || !hold._level || store.getSnapshot().status === 'refused') return
+      leaving = 0
+      ask()
+    },
+
+    onDisconnect(): void {
+      leaving = 0
+      cut()
+      hold._lost()
+    },
+
+    onFrame(frame: ServerFrame): void {
+      if ('sum' in frame) {
+        if (frame.qid === self._qid) take(frame)
+      } else if (frame.type === 'part') {
+        if (frame.qid === self._qid) takePart(frame)
+      } else if (frame.type === 'status') {
+        if (frame.qid !== self._qid) return
+        stale = frame.stale
+        show()
+      } else if ('sid' in frame && frame.type !== 'granted' && frame.sid === sid) {
+        const no = 're' in frame ? frame.re : 'code' in frame && 'subscribe'
+        if (leaving) {
+          // What comes before the answer to the last unsubscribe is of a subscription that is over.
+          if (frame.type === 'subscribed' || no === 'subscribe') return
+          leaving--
+          use(listening + hold._level > 0)
+        } else if (frame.type === 'subscribed') {
+          self._qid = frame.qid
+          context.plugin?.onReset(self, 'resubscribed')
+          self._shape = frame.shape
+          self._origin = frame.origin
+          self._served = frame.fingerprint
+          askedAsSpare = false
+          stale = !!frame.stale
+          waiting = !list || !frame.recovered // then a snapshot follows
+          followed ||= !waiting
+          parts = undefined
+          if (!waiting) offered = undefined
+          // Another node may count otherwise.
+          if (list && !waiting && !afresh && frame.epoch !== list._epoch) list = { ...list, _version: frame.offset as number, _epoch: frame.epoch as string }
+          // Somebody wants the rows of now since this was asked for.
+          if (afresh && !waiting) askAgain()
+          show()
+        } else if (no === 'subscribe') {
+          cut()
+          // The server empties only the rows that it knows of.
+          if (frame.code === 'TOPIC_FORBIDDEN') {
+            list = fromSnapshot({ version: 0, epoch: WITHDRAWN, key: [], rows: [], sum: '' }, undefined)
+            context.plugin?.onReset(self, 'forbidden')
+            afresh = true
+          }
+          if (self._kept || askedAsSpare || 'spare' in frame) {
+            // A kept query just ends. One that was opened meanwhile subscribes again.
+            self._kept = false
+            hold._lost()
+          } else hold._refused(new TidewireError(frame.code as string, frame))
+        }
+      }
+    },
+  }
+
   const self: Writable<SharedQuery> = {
     name,
+    _subscriber: subscriber,
     _input: input,
     _sid: sid,
     drifts: 0,
@@ -302,77 +371,11 @@ export function createSharedQuery(context: QueryContext, hub: Hub, name: string,
       show()
     },
 
-    onConnect: hold._settle,
-    onReauthorize: hold._again,
-
-    // An answer may have been lost. Asking again would restart one that is arriving in parts.
-    onHeartbeat(): void {
-      if (!waiting || parts || self._overlay?._deferred || !hold._level || store.getSnapshot().status === 'refused') return
-      leaving = 0
-      ask()
-    },
-
-    onDisconnect(): void {
-      leaving = 0
-      cut()
-      hold._lost()
-    },
-
     _forget(): void {
       list = parts = offered = undefined
       context.plugin?.onReset(self, 'forgotten')
       followed = afresh = false
       show()
-    },
-
-    onFrame(frame: ServerFrame): void {
-      if ('sum' in frame) {
-        if (frame.qid === self._qid) take(frame)
-      } else if (frame.type === 'part') {
-        if (frame.qid === self._qid) takePart(frame)
-      } else if (frame.type === 'status') {
-        if (frame.qid !== self._qid) return
-        stale = frame.stale
-        show()
-      } else if ('sid' in frame && frame.type !== 'granted' && frame.sid === sid) {
-        const no = 're' in frame ? frame.re : 'code' in frame && 'subscribe'
-        if (leaving) {
-          // What comes before the answer to the last unsubscribe is of a subscription that is over.
-          if (frame.type === 'subscribed' || no === 'subscribe') return
-          leaving--
-          use(listening + hold._level > 0)
-        } else if (frame.type === 'subscribed') {
-          self._qid = frame.qid
-          context.plugin?.onReset(self, 'resubscribed')
-          self._shape = frame.shape
-          self._origin = frame.origin
-          self._served = frame.fingerprint
-          askedAsSpare = false
-          stale = !!frame.stale
-          waiting = !list || !frame.recovered // then a snapshot follows
-          followed ||= !waiting
-          parts = undefined
-          if (!waiting) offered = undefined
-          // Another node may count otherwise.
-          if (list && !waiting && !afresh && frame.epoch !== list._epoch) list = { ...list, _version: frame.offset as number, _epoch: frame.epoch as string }
-          // Somebody wants the rows of now since this was asked for.
-          if (afresh && !waiting) askAgain()
-          show()
-        } else if (no === 'subscribe') {
-          cut()
-          // The server empties only the rows that it knows of.
-          if (frame.code === 'TOPIC_FORBIDDEN') {
-            list = fromSnapshot({ version: 0, epoch: WITHDRAWN, key: [], rows: [], sum: '' }, undefined)
-            context.plugin?.onReset(self, 'forbidden')
-            afresh = true
-          }
-          if (self._kept || askedAsSpare || 'spare' in frame) {
-            // A kept query just ends. One that was opened meanwhile subscribes again.
-            self._kept = false
-            hold._lost()
-          } else hold._refused(new TidewireError(frame.code as string, frame))
-        }
-      }
     },
   }
   if (invalid) show()
