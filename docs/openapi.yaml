@@ -136,6 +136,7 @@ paths:
       parameters:
         - {$ref: "#/components/parameters/Channel"}
         - {$ref: "#/components/parameters/ChannelParams"}
+        - {name: actor, in: query, schema: {type: string}, description: "A user whose guards apply, as the JSON of `{id, claims}`."}
         - {name: offset, in: query, schema: {type: integer, minimum: 0}, description: The offset of the last message that the caller has.}
         - {name: epoch, in: query, schema: {type: string}, description: "The epoch of the offset. If absent, every epoch fits."}
         - {name: last, in: query, schema: {type: integer, minimum: 1, maximum: 1000}, description: How many of the newest messages to return. It replaces offset.}
@@ -195,7 +196,7 @@ paths:
   /v1/queries/{name}:
     get:
       summary: Read a live query once
-      description: Returns the rows as they are now. The rows are those that the given `actor` may see. The query's guard is asked if `actor` has an id.
+      description: Returns the rows as they are now. The rows are those that the given `actor` may see. The query's guard is asked if `actor` is given, with or without an id.
       operationId: query
       security: [{key: []}]
       parameters:

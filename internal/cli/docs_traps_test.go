@@ -121,7 +121,7 @@ func TestServerRenderingAsksTheGuardForAUser(t *testing.T) {
 		{`{"id":"ann","claims":{"org":"acme","role":"clerk"}}`, 403, "TOPIC_FORBIDDEN"},
 		{`{"id":"ann","org":"acme","role":"clerk"}`, 403, "TOPIC_FORBIDDEN"},
 		{`{"id":"bob","claims":{"org":"acme","role":"hr"}}`, 200, `"salary":90`},
-		{`{"org":"acme"}`, 200, `"salary":90`}, // This actor is no user.
+		{`{"org":"acme"}`, 403, "TOPIC_FORBIDDEN"},
 	} {
 		status, body := readQuery(t, s, "payroll", "{}", c.actor)
 		if status != c.status || !strings.Contains(body, c.want) {

@@ -125,5 +125,9 @@ func applyMutation(t *testing.T, s *running, name, key, input string) string {
 
 func readQuery(t *testing.T, s *running, name, input, actor string) (int, string) {
 	t.Helper()
-	return callAPI(t, "GET", s.url+"/v1/queries/"+name+"?"+url.Values{"input": {input}, "actor": {actor}}.Encode(), "backend-key-0123456789", "", "")
+	params := url.Values{"input": {input}}
+	if actor != "" {
+		params.Set("actor", actor)
+	}
+	return callAPI(t, "GET", s.url+"/v1/queries/"+name+"?"+params.Encode(), "backend-key-0123456789", "", "")
 }

@@ -185,7 +185,7 @@ it('guards queries, and runs a mutation again under its key', async () => {
   const notes = defineQuery<{ id: number }>('notes')
   expect(await client.read(notes({ id: 1 }))).toEqual([{ id: 1 }])
   await expect(client.read(notes({ id: 2 }))).rejects.toMatchObject({ reason: 'NOT_ALLOWED' })
-  expect(await tw.read(notes({ id: 2 }))).toMatchObject({ rows: [{ id: 2 }] })
+  await expect(tw.read(notes({ id: 2 }))).rejects.toMatchObject({ reason: 'NOT_ALLOWED' })
 
   const checkout = defineMutation<{ cart: number }>('checkout')
   expect(await client.mutate(checkout({ cart: 1 })).accepted).toEqual({ buyer: 'ed', org: 'a' })

@@ -64,9 +64,9 @@ func TestReadForAUserAsksTheGuard(t *testing.T) {
 		`{"id": 7, "role": "clerk"}`:                   "TOPIC_FORBIDDEN",
 		`{"id": "bob", "claims": {"role": "manager"}}`: `"amount":5000`,
 		`{"id": "bob", "role": "manager"}`:             `"amount":5000`,
-		`{"id": null}`:                                 `"amount":5000`,
-		`null`:                                         `"amount":5000`,
-		``:                                             `"amount":5000`,
+		`{"id": null}`:                                 "TOPIC_FORBIDDEN",
+		`null`:                                         "TOPIC_FORBIDDEN",
+		``:                                             "TOPIC_FORBIDDEN",
 	} {
 		if got := render(t, node, "payroll", actor); !strings.Contains(got, want) {
 			t.Errorf("for %s: got %s, want %s", actor, got, want)

@@ -40,7 +40,7 @@ func (h HTTP) serveDeleteOne(w http.ResponseWriter, _ *http.Request, _ string) {
 // epoch.
 func (cs *Channels) deleteHistory(ctx context.Context, channel string, through stream.Position) (stream.Head, error) {
 	if o, _, ok := cs.rules.Match(channel); !ok || o.History == nil {
-		return stream.Head{}, wire.Errorf(wire.CodeHistoryDisabled, "the channel keeps no history")
+		return stream.Head{}, errNoHistory()
 	}
 	log := logName(channel)
 	trimmer, canTrim := cs.Streams.(stream.OffsetTrimmer)

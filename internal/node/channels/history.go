@@ -353,7 +353,7 @@ func (cs *Channels) History(ctx context.Context, channel string, since HistorySi
 		return HistoryPage{}, wire.Errorf(wire.CodeChannelInvalid, "malformed channel name")
 	}
 	if o, _, ok := cs.rules.Match(channel); !ok || o.History == nil {
-		return HistoryPage{}, wire.Errorf(wire.CodeHistoryDisabled, "the channel keeps no history")
+		return HistoryPage{}, errNoHistory()
 	}
 	if limit <= 0 || limit > MaxHistoryPage {
 		limit = MaxHistoryPage
@@ -368,7 +368,7 @@ func (cs *Channels) History(ctx context.Context, channel string, since HistorySi
 	out := HistoryPage{Offset: page.Head.Offset, Epoch: page.Head.Epoch, First: page.Head.First}
 	switch {
 	case errors.Is(err, stream.ErrGap):
-		return out, wire.Errorf(wire.CodeHistoryGap, "the history holds %d to %d", out.First, out.Offset)
+		return out, out.gap()
 	case err != nil:
 		return out, cs.storeError(channel, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/actorjson"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/stream"
 	"github.com/tidewire/tidewire/wire"
@@ -40,7 +41,7 @@ func (h HTTP) Routes() []rest.Route {
 	const at = "/v1/channels/{channel}"
 	return []rest.Route{
 		rest.ForBackends(http.MethodPost, at+"/messages", h.servePublish),
-		rest.ForBackends(http.MethodGet, at+"/messages", h.about(h.serveHistory), "params", "last", "offset", "epoch", "limit"),
+		rest.ForBackends(http.MethodGet, at+"/messages", h.about(h.serveHistory), "params", "actor", "last", "offset", "epoch", "limit"),
 		rest.ForBackends(http.MethodDelete, at+"/messages", h.about(h.serveDelete), "params", "through", "epoch"),
 		rest.ForBackends(http.MethodDelete, at+"/messages/{id}", h.about(h.serveDeleteOne), "params"),
 		rest.ForBackends(http.MethodGet, at+"/acks", h.about(h.serveAcks), "params"),
@@ -190,12 +191,7 @@ func (h HTTP) serveBatch(w http.ResponseWriter, r *http.Request) {
 // serveHistory is GET /v1/channels/{channel}/messages: what follows ?offset= and ?epoch=, or the
 // ?last= messages, at most ?limit=.
 func (h HTTP) serveHistory(w http.ResponseWriter, r *http.Request, channel string) {
-	since, limit, err := historyQuery(r)
-	if err != nil {
-		h.Problems.Write(w, err)
-		return
-	}
-	page, err := h.Channels.History(r.Context(), channel, since, limit)
+	page, err := h.readHistory(r, channel)
 	if errors.Is(err, &wire.Error{Code: wire.CodeHistoryGap}) {
 		h.Problems.WriteStatus(w, http.StatusGone, err, &rest.Position{Offset: page.Offset, Epoch: page.Epoch, First: page.First})
 		return
@@ -216,6 +212,22 @@ func (h HTTP) serveHistory(w http.ResponseWriter, r *http.Request, channel strin
 		list = append(list, message{m.Offset, m.Time.UTC(), m.ID, m.Key, m.From, m.Data})
 	}
 	rest.Answer(w, map[string]any{"channel": channel, "offset": page.Offset, "epoch": page.Epoch, "first": page.First, "messages": list})
+}
+
+// readHistory reads for the user in ?actor=, who may be anonymous, or else for the backend itself.
+func (h HTTP) readHistory(r *http.Request, channel string) (HistoryPage, error) {
+	since, limit, err := historyQuery(r)
+	if err != nil {
+		return HistoryPage{}, err
+	}
+	if !r.URL.Query().Has("actor") {
+		return h.Channels.History(r.Context(), channel, since, limit)
+	}
+	user, err := actorjson.Parse([]byte(r.URL.Query().Get("actor")))
+	if err != nil {
+		return HistoryPage{}, err
+	}
+	return h.Channels.historyFor(r.Context(), user, channel, since, limit)
 }
 
 func historyQuery(r *http.Request) (since HistorySince, limit int, err error) {

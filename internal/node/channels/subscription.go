@@ -124,7 +124,7 @@ func (s *subscription) join(c wire.Command, o *declared) error {
 	cs := s.channels
 	if o.History == nil {
 		if c.Ack {
-			return wire.Errorf(wire.CodeHistoryDisabled, "the channel keeps no history")
+			return errNoHistory()
 		}
 		if cs.Shared == nil {
 			return s.joinLive()
@@ -242,7 +242,7 @@ func (s *subscription) Repeat(c wire.Command) error {
 	}
 	switch {
 	case !s.resumes() && c.Ack:
-		return wire.Errorf(wire.CodeHistoryDisabled, "the channel keeps no history")
+		return errNoHistory()
 	case s.resumes() && (c.Since != nil || c.Ack && !s.acks):
 		if err := s.move(c); err != nil {
 			return err

@@ -40,17 +40,19 @@ func (s *subscription) withheldUntil() time.Time {
 
 // visibleHead returns the head of the history without the withheld messages.
 func (s *subscription) visibleHead(ctx context.Context) (stream.Head, error) {
-	store, log := s.channels.Streams, logName(s.name)
-	head, err := store.Head(ctx, log)
+	head, err := s.channels.Streams.Head(ctx, logName(s.name))
 	if err != nil || s.withheldUntil().IsZero() {
 		return head, err
 	}
-	read := func(ctx context.Context, after stream.Position, limit int) (stream.Page, error) {
-		return store.Read(ctx, log, after, limit)
-	}
-	last, err := keyreuse.LastWithheld(ctx, read, head, s.withheldUntil())
+	last, err := keyreuse.LastWithheld(ctx, s.channels.readerOf(s.name), head, s.withheldUntil())
 	head.First = last.Offset + 1
 	return head, err
+}
+
+func (cs *Channels) readerOf(channel string) keyreuse.LogReader {
+	return func(ctx context.Context, after stream.Position, limit int) (stream.Page, error) {
+		return cs.Streams.Read(ctx, logName(channel), after, limit)
+	}
 }
 
 // lastWithheld finds the last withheld message of a page. A replay begins behind those, and meets

@@ -26,9 +26,13 @@ func (h HTTP) Serve(w http.ResponseWriter, r *http.Request) {
 		}
 		return nil
 	}
+	actor := raw("actor")
+	if actor == nil && q.Has("actor") { // A user who was lost on the way must not become the backend.
+		actor = json.RawMessage("{}")
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), h.Timeout)
 	defer cancel()
-	result, err := h.Queries.Result(ctx, r.PathValue("name"), raw("input"), raw("actor"))
+	result, err := h.Queries.Result(ctx, r.PathValue("name"), raw("input"), actor)
 	if err != nil {
 		h.Problems.Write(w, err)
 		return

@@ -249,10 +249,10 @@ func invalid(err error) error {
 // Result returns a result as it is now, with everything that was committed before the call, as a
 // snapshot in the native protocol. The application says who asks: actor is
 // {"id": ..., "claims": {...}}, or an object that has the claims beside the id. The guard
-// is asked if the actor has an id, so that a rendered page has only what that user's socket gets.
+// is asked unless actor is nil, so that a rendered page has only what that user's socket gets.
 func (qs *Queries) Result(ctx context.Context, name string, input, actor json.RawMessage) ([]byte, error) {
 	user, err := actorjson.Parse(actor)
-	if err == nil && user.ID != "" {
+	if err == nil && actor != nil {
 		err = qs.allow(ctx, user, name, input)
 	}
 	if err != nil {

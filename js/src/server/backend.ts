@@ -69,7 +69,7 @@ export interface Backend {
   ): Promise<HistoryPage<TypeOf<T, 'message'>>>
   /** Reads a hook's `initial` option, like the function `read`. It is not retried. */
   read<Row>(query: QueryRef<Row>, options?: Pick<ReadOptions, 'actor'>): Promise<InitialRows<Row>>
-  read(channel: ChannelRef | string, options?: Pick<ReadOptions, 'last'>): Promise<InitialMessages>
+  read(channel: ChannelRef | string, options?: Pick<ReadOptions, 'actor' | 'last'>): Promise<InitialMessages>
   /**
    * Runs a declared mutation as a user, under its guard and its rules. It resolves with the result
    * that `client.mutate` gives. Retries keep the idempotency key, so the write is applied once.

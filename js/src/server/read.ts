@@ -9,10 +9,10 @@ export interface ReadOptions {
   /** A backend key of the server. It must not reach a page. */
   readonly key: string
   /**
-   * The user for whom the rows of a live query are read: `{ id, claims }`, as `connect` returns it
-   * and handlers get it. If it has other members, they are the claims instead, as in
-   * `{ id, org }`. Default: an anonymous user. If it has an id, the query's guard is asked, so
-   * give it the claims that the guard reads.
+   * The user for whom it reads: `{ id, claims }`, as `connect` returns it and handlers get it. If
+   * it has other members, they are the claims instead, as in `{ id, org }`. The guards are asked,
+   * so give it the claims that they read. Undefined means an anonymous user. Without this option, a
+   * query is read for an anonymous user, and a channel for the backend, without guards.
    */
   readonly actor?:
     | { readonly id: string | number | undefined; readonly claims?: object | undefined }
@@ -36,17 +36,19 @@ export async function read(
   options: ReadOptions,
 ): Promise<InitialRows | InitialMessages> {
   const ref = typeof of === 'string' ? { channel: of } : of
+  const actor = options.actor ?? { id: null }
   if ('query' in ref) {
     const { version, epoch, key, rows, sum, window } = await get<InitialRows>(
       `queries/${encodeURIComponent(ref.query)}`,
-      { input: ref.input ?? {}, actor: options.actor ?? { id: null } },
+      { input: ref.input ?? {}, actor },
       options,
     )
     return { version, epoch, key, rows: ref._names?.row.to('page', rows) ?? rows, sum, ...(window && { window }) }
   }
   const { offset, epoch, messages } = await get<InitialMessages>(
     `channels/${encodeURIComponent(ref.channel)}/messages`,
-    { last: options.last ?? 50 },
+    // The missing user of a signed-out visitor must not become the backend.
+    { last: options.last ?? 50, ...('actor' in options && { actor }) },
     options,
   )
   return {

@@ -59,6 +59,16 @@ describe('read', () => {
     expect(more[2]).toBe(more[0])
   })
 
+  it.each([
+    [{ id: 'eve' }, '{"id":"eve"}'],
+    [{ id: undefined }, '{}'],
+    [undefined, '{"id":null}'],
+  ])('reads a channel for the actor %j', async (actor, sent) => {
+    const asked = answers(200, { offset: 0, epoch: 'x', messages: [] })
+    await read('chat.1', { ...options, actor })
+    expect(asked[0]).toBe(`/v1/channels/chat.1/messages?last=50&actor=${sent}`)
+  })
+
   it('rejects with the code of the server, or with what is wrong on the way, in time', async () => {
     answers(503, { code: 'DATABASE_UNAVAILABLE', detail: 'it is away', fix: 'Wait.', retryAfterMs: 1000 })
     await expect(read(board({ list: 7 }), options)).rejects.toMatchObject({ name: 'TidewireError', code: 'DATABASE_UNAVAILABLE', cause: 'it is away', fix: 'Wait.', retryAfterMs: 1000 })
