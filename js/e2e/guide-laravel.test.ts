@@ -1,5 +1,5 @@
 // Follows the guide "Laravel" in e2e/locked/laravel, under `artisan serve` with its one worker. CI
-// runs the first case on SQLite, and a long run all of them on MySQL.
+// runs the first two cases on SQLite, and a long run all of them on MySQL.
 import { type ChildProcess, execFile, execFileSync, execSync } from 'node:child_process'
 import { createHmac } from 'node:crypto'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { LONG } from '../test/support/settings.js'
 import { launch, record, screenshot, screenshotFolder, troubles } from './browser.js'
 import { blocksOf, GuideApp } from './guide-app.js'
@@ -82,7 +82,7 @@ beforeAll(async () => {
 afterEach(async ({ task }) => {
   if (task.result?.state === 'fail') console.log(String(shell('grep -s ERROR laravel.log || true')))
   for (const context of browser.contexts()) await context.close()
-  await php(`DB::table('tasks')->delete(); DB::table('sessions')->delete(); ${RESTORE}`)
+  await php(`DB::table('tasks')->delete(); DB::table('sessions')->delete(); cache()->flush(); ${RESTORE}`)
 })
 
 afterAll(async () => {
@@ -93,6 +93,7 @@ afterAll(async () => {
 const REMOVE = `DB::table('team_user')->where('user_id', 2)->delete()`
 const RESTORE = `DB::table('team_user')->insertOrIgnore(['team_id' => 1, 'user_id' => 2])`
 const addTask = (title: string) => php(`DB::table('tasks')->insert(['team_id' => 1, 'title' => '${title}'])`)
+const moderateBob = (way: string) => php(`cache()->forever('moderation.2', '${way}')`)
 const say = (channel: string, text: string) => `event(new App\\Events\\Said('${channel}', "${text}"))`
 
 async function signIn(name?: string): Promise<BrowserContext> {
@@ -129,6 +130,16 @@ const listen = (tab: Page, channel: string) =>
 const statusOf = (tab: Page, channel: string) =>
   expect.poll(() => tab.evaluate(`client.channel('${channel}').state.getSnapshot().status`))
 
+const readSecret = () => /TIDEWIRE_SECRET="(.+)"/.exec(readFileSync(join(folder, '.env'), 'utf8'))?.[1] ?? ''
+
+/** Sends questions to the package's route, as Tidewire would have done `age` seconds ago. */
+function askLaravel(ask: object[], key = readSecret(), age = 0): Promise<Response> {
+  const [body, time] = [JSON.stringify({ ask }), String(Math.round(Date.now() / 1000) - age)]
+  const signature = `v1,${createHmac('sha256', key).update(`a.${time}.${body}`).digest('base64')}`
+  const headers = { 'Webhook-Id': 'a', 'Webhook-Timestamp': time, 'Webhook-Signature': signature }
+  return fetch(`${url}/tidewire`, { method: 'POST', headers: { ...headers, Accept: 'application/json' }, body })
+}
+
 it('a change reaches pages of each kind, and an event reaches the others', async () => {
   const [ann, bob] = [await open(await signIn('ann')), await signIn('bob')]
   const lists = await openLists(bob)
@@ -154,7 +165,39 @@ it('a change reaches pages of each kind, and an event reaches the others', async
   await hears(ann, 'to all')
 })
 
+it("the application's middleware and session decide about a channel", async () => {
+  const [ann, bob] = [await open(await signIn('ann')), await open(await signIn('bob'))]
+  await moderateBob('abort')
+  expect.soft(await listen(bob, `private('team.1')`)).toBe('TOPIC_FORBIDDEN')
+
+  await ann.request.post('/tenant/acme')
+  expect.soft(await listen(ann, `private('tenant.acme')`)).toBe('subscribed')
+  expect.soft(await listen(ann, `private('tenant.other')`)).toBe('TOPIC_FORBIDDEN')
+  // The browser also has a "remember me" cookie, which would outlast a logout.
+  expect.soft(await listen(ann, `private('cookies')`)).toBe('subscribed')
+})
+
 describe.runIf(LONG)('in a long run', () => {
+  it.each(['abort', 'page', 'logout'])('a suspended member loses an open channel: %s', async (way) => {
+    const [ann, bob] = [await open(await signIn('ann')), await open(await signIn('bob'))]
+    for (const tab of [ann, bob]) expect(await listen(tab, `private('team.1')`)).toBe('subscribed')
+    await moderateBob(way)
+    await php('Tidewire::reauthorize(2)')
+    await statusOf(bob, 'private-team.1').toBe('refused')
+    await php(say('private-team.1', 'secret'))
+    await hears(ann, 'secret')
+    expect(await heard(bob)).toEqual([])
+  })
+
+  it('a throttle delays a subscription, and does not refuse it', async () => {
+    const bob = await open(await signIn('bob'))
+    await moderateBob('throttle')
+    await bob.evaluate(`void Echo.private('team.1')`)
+    await expect.poll(() => bob.frames.received.map(({ code }) => code)).toContain('GUARD_FAILED')
+    await php('cache()->flush()')
+    await statusOf(bob, 'private-team.1').toBe('live')
+  })
+
   it('a removed member gets 0 of 200 events, and a restored one gets the next', async () => {
     const [ann, bob] = [await open(await signIn('ann')), await open(await signIn('bob'))]
     const list = await open(bob.context(), '/tasks')
@@ -302,18 +345,43 @@ describe.runIf(LONG)('in a long run', () => {
   })
 
   it('the route needs a current signature, and a secret', async () => {
-    const secret = /TIDEWIRE_SECRET="(.+)"/.exec(readFileSync(join(folder, '.env'), 'utf8'))?.[1] ?? ''
-    async function ask(key: string, age: number): Promise<number> {
-      const [body, time] = ['{"ask":[]}', String(Math.round(Date.now() / 1000) - age)]
-      const signature = `v1,${createHmac('sha256', key).update(`a.${time}.${body}`).digest('base64')}`
-      const headers = { 'Webhook-Id': 'a', 'Webhook-Timestamp': time, 'Webhook-Signature': signature }
-      return (await fetch(`${url}/tidewire`, { method: 'POST', headers, body })).status
-    }
+    const ask = async (key: string, age: number) => (await askLaravel([], key, age)).status
+    const secret = readSecret()
     expect([await ask(secret, 0), await ask(secret, 600), await ask('another', 0)]).toEqual([200, 401, 401])
     shell('TIDEWIRE_SECRET= php artisan config:cache')
     const status = await ask('', 0)
     shell('php artisan config:cache')
     expect(status).toBe(401)
+  })
+
+  it('a request has one private channel, which needs a session', async () => {
+    const about = (channel: string) => ({ id: channel, type: 'subscribe', channel, actor: { id: '1' } })
+    const mixed = await askLaravel([about('news'), about('private-team.1')])
+    expect(await mixed.json()).toMatchObject({ answers: [{ allow: ['subscribe'] }, { refuse: 'UNAUTHENTICATED' }] })
+    expect((await askLaravel([about('private-team.1'), about('presence-team.1')])).status).toBe(413)
+  })
+
+  it('many subscriptions at once are each decided for their own session', async () => {
+    const tabs = [await open(await signIn('ann')), await open(await signIn('bob'))]
+    const channels = Array.from({ length: 24 }, (_, index) => `private('App.Models.User.${index + 1}')`)
+    const results = await Promise.all(tabs.map((tab) => Promise.all(channels.map((name) => listen(tab, name)))))
+    const admitted = results.map((all) => all.flatMap((result, index) => (result === 'subscribed' ? [index + 1] : [])))
+    expect(admitted).toEqual([[1], [2]])
+  })
+
+  it('the route for Echo can have another path and a CSRF check, and a missing one is named', async () => {
+    const file = join(folder, 'config/tidewire.php')
+    function configure(settings: string): void {
+      writeFileSync(file, `<?php return [${settings}];`)
+      shell('php artisan config:cache')
+    }
+    onTestFinished(() => configure(''))
+    const ann = await open(await signIn('ann'))
+    configure(`'auth_endpoint' => '/own/auth'`)
+    expect(await listen(ann, `private('team.1')`)).toBe('subscribed')
+    configure(`'auth_endpoint' => '/missing'`)
+    expect(await listen(ann, `private('App.Models.User.1')`)).toBe('TOPIC_FORBIDDEN')
+    expect(ann.frames.received.map(({ reason }) => reason)).toContain('NO_AUTH_ROUTE')
   })
 
   it('pages load while Tidewire is down, and catch up', async () => {

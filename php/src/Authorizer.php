@@ -2,12 +2,10 @@
 
 namespace Tidewire;
 
-use Illuminate\Auth\Access\AuthorizationException;
 use Illuminate\Contracts\Auth\Authenticatable;
-use Illuminate\Database\Eloquent\ModelNotFoundException;
 use Illuminate\Http\Request;
-use Illuminate\Support\Facades\{Auth, Broadcast};
-use Symfony\Component\HttpKernel\Exception\HttpException;
+use Illuminate\Support\Facades\{Auth, Crypt};
+use Illuminate\Support\Str;
 
 /** The signed route, at which Tidewire asks who has a session and who may use a channel. */
 class Authorizer
@@ -19,8 +17,12 @@ class Authorizer
     {
         abort_unless($this->isSigned($request), 401, 'The signature does not match TIDEWIRE_SECRET.');
         Auth::shouldUse(config('tidewire.guard', 'web'));
+        $questions = json_decode($request->getContent(), true)['ask'];
+        // Middleware leaves state behind, such as the current tenant, which must not decide for the
+        // next user. After this status, Tidewire sends each half of the questions again.
+        abort_if(count(array_filter($questions, [$this, 'isAboutPrivateChannel'])) > 1, 413);
         $answers = [];
-        foreach (json_decode($request->getContent(), true)['ask'] as $question) {
+        foreach ($questions as $question) {
             $answers[] = ['id' => $question['id']] + $this->answer($request, $question);
         }
 
@@ -46,7 +48,7 @@ class Authorizer
     {
         return match ($question['type']) {
             'connect' => $this->connect($request),
-            'subscribe' => $this->subscribe($question['channel'], $question['actor']['id'] ?? null),
+            'subscribe' => $this->subscribe($request, $question),
             default => ['refuse' => 'UNSUPPORTED'],
         };
     }
@@ -61,12 +63,14 @@ class Authorizer
             return ['refuse' => 'SESSION_DRIVER_IS_COOKIE'];
         }
         $id = $request->session()->get(Auth::guard()->getName());
-        $user = $this->findUser($id);
+        $user = $id === null ? null : Auth::getProvider()->retrieveById($id);
         if (! $user || $this->hasOutdatedPassword($request, $user)) {
             return ['refuse' => 'UNAUTHENTICATED'];
         }
+        // Questions about channels have no cookies, but they have the claims. Operators can read those.
+        $claims = ['session_id' => Crypt::encryptString($request->session()->getId())];
 
-        return ['actor' => ['id' => (string) $id]];
+        return ['actor' => ['id' => (string) $id, 'claims' => $claims]];
     }
 
     /** Recognizes the sessions that logoutOtherDevices has ended, which stay stored with the old hash. */
@@ -82,43 +86,22 @@ class Authorizer
         return $stored && ! in_array($stored, $current, true);
     }
 
-    private function subscribe(string $channel, ?string $id): array
+    private function isAboutPrivateChannel(array $question): bool
     {
-        $isPresence = str_starts_with($channel, 'presence-');
-        if (! $isPresence && ! str_starts_with($channel, 'private-')) {
+        return Str::startsWith($question['channel'] ?? '', ['private-', 'presence-']);
+    }
+
+    private function subscribe(Request $request, array $question): array
+    {
+        if (! $this->isAboutPrivateChannel($question)) {
             return ['allow' => ['subscribe'], 'for' => '10m'];
         }
-        Auth::forgetGuards(); // One request asks about several users.
-        $user = $this->findUser($id);
-        if (! $user) {
+        $claim = $question['actor']['claims']['session_id'] ?? '';
+        $sessionId = rescue(fn () => Crypt::decryptString($claim), report: false);
+        if (! $sessionId) {
             return ['refuse' => 'UNAUTHENTICATED'];
         }
-        try {
-            $result = $this->runChannelCallback($channel, $user);
-        } catch (HttpException|AuthorizationException|ModelNotFoundException) {
-            return ['refuse' => 'FORBIDDEN'];
-        }
-        $answer = ['allow' => ['subscribe', 'publish'], 'for' => '10s']; // The cache serves whispers.
-        if ($isPresence) {
-            $answer['allow'][] = 'presence';
-            $answer['presenceData'] = $result;
-        }
 
-        return $answer;
-    }
-
-    /** Returns what routes/channels.php answers for a user, or throws if it refuses. */
-    private function runChannelCallback(string $channel, Authenticatable $user): mixed
-    {
-        Auth::setUser($user);
-        $request = Request::create('/', 'POST', ['channel_name' => $channel]);
-        $request->setUserResolver(Auth::userResolver());
-
-        return Broadcast::driver('tidewire')->auth($request);
-    }
-
-    private function findUser(mixed $id): ?Authenticatable
-    {
-        return $id === null ? null : Auth::getProvider()->retrieveById($id);
+        return AuthRoute::ask($request, $question['channel'], $sessionId);
     }
 }

@@ -10,7 +10,7 @@ class Broadcaster extends \Illuminate\Broadcasting\Broadcasters\Broadcaster
 {
     use UsePusherChannelConventions;
 
-    /** Returns the result of the callback in routes/channels.php, or throws. */
+    /** Returns a response with the result of the callback in routes/channels.php, or throws. */
     public function auth($request): mixed
     {
         $name = $this->normalizeChannelName((string) $request->channel_name);
@@ -21,7 +21,7 @@ class Broadcaster extends \Illuminate\Broadcasting\Broadcasters\Broadcaster
 
     public function validAuthenticationResponse($request, $result): mixed
     {
-        return $result;
+        return ['channel_data' => $result];
     }
 
     public function broadcast(array $channels, $event, array $payload = []): void

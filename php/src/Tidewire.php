@@ -13,6 +13,10 @@ class Tidewire
     /** Has a user's sessions and channels checked again, once this request has saved its session. */
     public static function reauthorize(string|int $id): void
     {
+        // A middleware may log the user out during a check. Starting another would never end.
+        if (AuthRoute::isInternal(request())) {
+            return;
+        }
         // Without waiting, this worker is free to answer the check.
         $call = fn () => rescue(fn () => self::post('actors/'.rawurlencode($id).'/reauthorize?wait=false', '{}'));
         $trace = Trace::current();

@@ -1,7 +1,7 @@
 <?php
 
 namespace App {
-    use Illuminate\Support\Facades\{Artisan, Route};
+    use Illuminate\Support\Facades\{Artisan, Auth, Broadcast, Route};
 
     class Kernel extends \Illuminate\Foundation\Http\Kernel
     {
@@ -11,7 +11,23 @@ namespace App {
             \Illuminate\Session\Middleware\StartSession::class,
             \Illuminate\Session\Middleware\AuthenticateSession::class,
             \Illuminate\Routing\Middleware\ThrottleRequests::class.':10000',
+            Moderation::class,
         ]];
+    }
+
+    /** Turns users away in the way that the test has put into the cache. */
+    class Moderation
+    {
+        public function handle($request, $next)
+        {
+            return match (cache('moderation.'.Auth::id())) {
+                null => $next($request),
+                'abort' => abort(403),
+                'page' => response('You are suspended.'),
+                'logout' => tap(redirect('/'), fn () => Auth::logout()),
+                'throttle' => abort(429),
+            };
+        }
     }
 
     class Provider extends \Illuminate\Foundation\Support\Providers\RouteServiceProvider
@@ -19,6 +35,7 @@ namespace App {
         public function boot()
         {
             $this->routes(fn () => Route::middleware('web')->group(base_path('routes/web.php')));
+            Broadcast::routes();
             require base_path('routes/channels.php');
             // The test runs its PHP through this command.
             Artisan::command('evaluate {code}', function ($code) {

@@ -3,7 +3,8 @@
 use App\Events\Said;
 use App\Inertia;
 use App\Models\{Task, User};
-use Illuminate\Support\Facades\{Auth, Route};
+use Illuminate\Foundation\Http\Middleware\VerifyCsrfToken;
+use Illuminate\Support\Facades\{Auth, Broadcast, Route};
 
 $tasks = function () {
     abort_unless(Auth::user()?->isIn(1), 403);
@@ -20,6 +21,8 @@ Route::post('/logout', function () {
 });
 Route::post('/logout-others', fn () => Auth::logoutOtherDevices('password'));
 Route::post('/say', fn () => [(bool) broadcast(new Said(request('channel'), request('text')))->toOthers()]);
+Route::post('/own/auth', fn () => Broadcast::auth(request()))->middleware(VerifyCsrfToken::class);
+Route::post('/tenant/{name}', fn ($name) => session(['tenant' => $name]));
 Route::post('/flash', fn () => session()->flash('status', 'Saved'));
 Route::get('/flash', fn () => session('status', 'nothing'));
 Route::get('/tasks', fn () => view('layout', ['html' => view('tasks', ['tasks' => $tasks()])]));
