@@ -13,6 +13,9 @@ type ChannelOptions struct {
 	// Guard decides who may do what. Nil denies everything to clients; the application can still
 	// publish.
 	Guard Guard
+	// Write lets the clients that Guard allows publish. Incoming implies it, and with Row,
+	// [RowGuard.Write] decides instead. Presence does not need it.
+	Write bool
 	// Row also lets a row of the database decide, after Guard. Nil means that Guard alone does.
 	Row *RowGuard
 	// Incoming sees each client message that Guard allows, in the client's order. It may change the
@@ -46,6 +49,7 @@ type ChannelOptions struct {
 func (o ChannelOptions) toNode() node.ChannelOptions {
 	converted := node.ChannelOptions{
 		Guard:         o.Guard.toNode(),
+		Write:         o.Write,
 		Row:           (*node.RowGuard)(o.Row),
 		State:         hookToNode(o.State),
 		Presence:      o.Presence,
@@ -155,6 +159,9 @@ type DurableStreamOptions struct {
 	// to close it. Access.Channel is the stream's name. Nil denies both. Only backends create,
 	// append and delete.
 	Guard Guard
+	// Write lets the clients that Guard allows close a stream. With Row, [RowGuard.Write] decides
+	// instead.
+	Write bool
 	// Row also lets a row of the database decide, after Guard. Nil means that Guard alone does.
 	Row *RowGuard
 	// TTL is how long a stream can be read after its creation. Zero means 24 hours.
@@ -174,6 +181,7 @@ type DurableStreamOptions struct {
 func (o DurableStreamOptions) toNode() node.DurableStreamOptions {
 	return node.DurableStreamOptions{
 		Guard:    o.Guard.toNode(),
+		Write:    o.Write,
 		Row:      (*node.RowGuard)(o.Row),
 		TTL:      o.TTL,
 		Idle:     o.Idle,
@@ -236,10 +244,13 @@ type ObjectOptions struct {
 	// the object's id. Nil denies everything to clients; backends with an API key may do
 	// everything.
 	Guard Guard
+	// Write lets the clients that Guard allows publish, append, trim and close. With Row,
+	// [RowGuard.Write] decides instead.
+	Write bool
 	// Row also lets a row of the database decide, after Guard. Nil means that Guard alone does.
 	Row *RowGuard
 }
 
 func (o ObjectOptions) toNode() node.ObjectOptions {
-	return node.ObjectOptions{Guard: o.Guard.toNode(), Row: (*node.RowGuard)(o.Row)}
+	return node.ObjectOptions{Guard: o.Guard.toNode(), Write: o.Write, Row: (*node.RowGuard)(o.Row)}
 }

@@ -13,4 +13,5 @@ limits:
 channels:
   - pattern: '**'
     guard: public
+    write: true
     presence: true

@@ -39,11 +39,11 @@ type node struct {
 func startNode(t *testing.T, addr string, opts tidewire.Options) *node {
 	t.Helper()
 	n := app.NewNode(t, opts)
-	if err := n.Channel("open.**", tidewire.ChannelOptions{Guard: tidewire.Public, Presence: true, Policy: tidewire.PolicyDropOldest}); err != nil {
+	if err := n.Channel("open.**", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, Presence: true, Policy: tidewire.PolicyDropOldest}); err != nil {
 		t.Fatal(err)
 	}
 	for pattern, size := range map[string]int{"log.**": 1000, "long.**": 200_000, "short.**": 20} {
-		if err := n.Channel(pattern, tidewire.ChannelOptions{Guard: tidewire.Public, Presence: true, History: &tidewire.History{Size: size, Bytes: 64 << 20}}); err != nil {
+		if err := n.Channel(pattern, tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, Presence: true, History: &tidewire.History{Size: size, Bytes: 64 << 20}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -50,8 +50,8 @@ func newPublisher(t *testing.T) *publisher {
 	p := &publisher{store: failingStore{Store: stream.NewMemory(stream.MemoryOptions{})}}
 	n, err := tidewire.New(tidewire.Options{Streams: &p.store, Logger: quiet, DrainWindow: -1, Portable: true})
 	check(t, err)
-	check(t, n.Channel("log", tidewire.ChannelOptions{Guard: tidewire.Public, History: &tidewire.History{Size: 1000}}))
-	check(t, n.Channel("plain", tidewire.ChannelOptions{Guard: tidewire.Public}))
+	check(t, n.Channel("log", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, History: &tidewire.History{Size: 1000}}))
+	check(t, n.Channel("plain", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true}))
 	f := newFake(t)
 	f.accept = func(w http.ResponseWriter, r *http.Request) bool {
 		n.ServeHTTP(w, r)

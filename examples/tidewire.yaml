@@ -63,9 +63,11 @@ channels:
       bytes: 4194304
       ack_window: 64 # unacknowledged messages, for clients that acknowledge
   - pattern: user.{id} # for one user only
-    guard: actor.id != "" && actor.id == params.id && action == "subscribe"
+    guard: actor.id != "" && actor.id == params.id
+    write: false # the default: only backends publish
   - pattern: org.{org}.cursors
     guard: string(actor.claims.org) == params.org
+    write: true # clients may publish
     presence: true # keep a roster
     presence_data: {name: $actor.name} # from claims, in place of what clients send
     # publish: app # the backend checks each message
@@ -87,12 +89,14 @@ channels:
 # is to publish, append, trim and close.
 objects:
   - pattern: job.{id}
-    guard: action == "subscribe" && actor.claims[?"job"].orValue("") == params.id
+    guard: actor.claims[?"job"].orValue("") == params.id
+    write: false
 
 # Replies that backends stream. The action subscribe is to read one, and publish to stop it.
 durable_streams:
   - pattern: reply.{user}.{run}
     guard: actor.id == params.user
+    write: true
     ttl: 24h
     idle: 5m
     lease: 20s

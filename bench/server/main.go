@@ -56,7 +56,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	channels := tidewire.ChannelOptions{Guard: tidewire.Public, Presence: true}
+	channels := tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, Presence: true}
 	if os.Getenv("HISTORY") != "" {
 		channels.History = &tidewire.History{Size: 1000}
 	}

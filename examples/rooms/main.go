@@ -45,6 +45,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	err = tw.Channel("org.{org}.room.{room}", tidewire.ChannelOptions{
+		Write:    true,
 		Presence: true,
 		History:  &tidewire.History{Size: 1000, TTL: 24 * time.Hour},
 		Guard: func(_ context.Context, a tidewire.Access) error {

@@ -2,7 +2,7 @@ auth: {anonymous: true}
 allowed_origins: ["http://localhost:3000", "http://localhost:5173"] # where the starters run
 backend_keys: [{name: pages, key_env: TIDEWIRE_KEY}]
 channels:
-  - {pattern: "chat.{room}", guard: public, presence: true, history: {size: 1000, ttl: 24h}}
+  - {pattern: "chat.{room}", guard: public, write: true, presence: true, history: {size: 1000, ttl: 24h}}
 database: sqlite:cards.db
 queries:
   - {name: cards, from: cards, columns: [title], order: id, limit: 100, guard: public}

@@ -40,10 +40,10 @@ backend_keys: [{name: b, key: backend-key-0123456789}]
 app: {url: "`+backend.URL+`", secret: app-secret-0123456789, timeout: 10m, ask: connect, headers: Authorization}
 timing: {command_timeout: 10m, drain_window: 0s}
 channels:
-  - {pattern: plain, guard: authenticated}
+  - {pattern: plain, guard: authenticated, write: true}
   - {pattern: 'guarded.*', guard: app}
   - {pattern: checked, guard: public, publish: app, history: {size: 10}}
-  - {pattern: stateful, guard: public, state: app, history: {size: 10}}
+  - {pattern: stateful, guard: public, write: true, state: app, history: {size: 10}}
 `, nil)
 }
 

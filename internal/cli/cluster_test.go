@@ -301,7 +301,7 @@ type apart struct {
 func join(t *testing.T, engine, prefix string) *apart {
 	t.Helper()
 	s := serve(t, fmt.Sprintf("auth: {jwt: {secret: %s}}\nbackend_keys: [{name: b, key: %s}]\n"+
-		"channels: [{pattern: '**', guard: public, presence: true, history: {size: 10}}]\ncluster: {engine: '%s', prefix: %s}", jwtSecret, backendKey, engine, prefix), nil)
+		"channels: [{pattern: '**', guard: public, write: true, presence: true, history: {size: 10}}]\ncluster: {engine: '%s', prefix: %s}", jwtSecret, backendKey, engine, prefix), nil)
 	a := &apart{t, s.url, connect(t, s.url, token(t, "ann", nil)), make(chan string, 100), make(chan struct{}, 100)}
 	live := make(chan struct{})
 	once := sync.OnceFunc(func() { close(live) })

@@ -17,7 +17,7 @@ const openConfig = `
 auth: {anonymous: true, jwt: {secret: ` + jwtSecret + `}}
 backend_keys: [{name: b, key: backend-key-0123456789}]
 channels:
-  - {pattern: 'open.**', guard: public, presence: true}
+  - {pattern: 'open.**', guard: public, write: true, presence: true}
   - {pattern: 'closed', guard: 'false'}
 `
 
@@ -90,7 +90,7 @@ func TestPubEndsWhileItsInputIsQuiet(t *testing.T) {
 
 func TestSubReadsTheHistory(t *testing.T) {
 	t.Parallel()
-	s := serve(t, strings.Replace(openConfig, "channels:", "channels:\n  - {pattern: 'log.**', guard: public, history: {size: 3}}", 1), nil)
+	s := serve(t, strings.Replace(openConfig, "channels:", "channels:\n  - {pattern: 'log.**', guard: public, write: true, history: {size: 3}}", 1), nil)
 	out, _, err := twStdin(t, nil, "1\n2\n3\n4\n", "pub", "log.a", "-", "--url", s.url)
 	if err != nil {
 		t.Fatal(err)

@@ -12,9 +12,9 @@ import (
 
 const viewAsYAML = `
 channels:
-  - {pattern: 'user.{id}', guard: 'actor.id == params.id && actor.claims.sub == params.id'}
-  - {pattern: 'org', guard: 'actor.claims.org == 9007199254740993'}
-  - {pattern: 'members', guard: authenticated}
+  - {pattern: 'user.{id}', guard: 'actor.id == params.id && actor.claims.sub == params.id', write: true}
+  - {pattern: 'org', guard: 'actor.claims.org == 9007199254740993', write: true}
+  - {pattern: 'members', guard: authenticated, write: true}
 `
 
 // viewAs returns the token with which the start page acts as a user.

@@ -206,7 +206,7 @@ func TestDevTellsItsKeyToNobodyElse(t *testing.T) {
 
 func TestDevReadsItsConfigurationAgain(t *testing.T) {
 	t.Parallel()
-	d := startDev(t, "channels: [{pattern: a, guard: public}]")
+	d := startDev(t, "channels: [{pattern: a, guard: public, write: true}]")
 	c := connect(t, d.url, "")
 	if err := publish(t, c, "a"); err != nil {
 		t.Fatal(err)
@@ -224,7 +224,7 @@ func TestDevReadsItsConfigurationAgain(t *testing.T) {
 	}
 	_ = os.Remove(d.config)
 	testenv.Eventually(t, "a word about the missing file", func() bool { return strings.Count(d.stderr.String(), "invalid configuration; keeping") == 5 })
-	d.write(t, "channels: [{pattern: b, guard: public}]")
+	d.write(t, "channels: [{pattern: b, guard: public, write: true}]")
 	testenv.Eventually(t, "the open channel", func() bool { return !forbidden() })
 }
 

@@ -64,7 +64,7 @@ func TestUnknownEnv(t *testing.T) {
 // If the server refuses the channels of a load test, the test ends at once and says why.
 func TestBenchEndsWhenItsChannelsAreRefused(t *testing.T) {
 	t.Parallel()
-	s := serve(t, "auth: {anonymous: true}\nchannels: [{pattern: a, guard: public}]", nil)
+	s := serve(t, "auth: {anonymous: true}\nchannels: [{pattern: a, guard: public, write: true}]", nil)
 	began := time.Now()
 	_, _, err := tw(t, nil, "bench", "--url", s.url, "--conns", "20", "--duration", "30s")
 	if err == nil || !strings.Contains(err.Error(), "TOPIC_FORBIDDEN") || !strings.Contains(err.Error(), "bench.0") {
@@ -141,7 +141,7 @@ func TestHistoryTakesAMebibyteWhateverTheLimitsAre(t *testing.T) {
 	t.Parallel()
 	s := serve(t, `
 backend_keys: [{name: shop, key: backend-key-0123456789}]
-channels: [{pattern: kept, guard: public, history: {size: 3}}, {pattern: live, guard: public}]
+channels: [{pattern: kept, guard: public, write: true, history: {size: 3}}, {pattern: live, guard: public, write: true}]
 limits: {frame_bytes: 4000000, queue_bytes: 8000000}
 `, nil)
 	for channel, want := range map[string]string{"kept": "1 MiB on a channel with history", "live": `"id"`} {

@@ -142,8 +142,8 @@ func serve(t *testing.T, yaml string, e env, args ...string) *running {
 // openYAML allows everybody everything.
 const openYAML = `
 auth: {anonymous: true}
-channels: [{pattern: '**', guard: public, presence: true}]
-objects: [{pattern: '**', guard: public}]
+channels: [{pattern: '**', guard: public, write: true, presence: true}]
+objects: [{pattern: '**', guard: public, write: true}]
 `
 
 // file writes a file.

@@ -19,7 +19,7 @@ auth: {anonymous: true, jwt: {secret: ` + jwtSecret + `}}
 backend_keys: [{name: b, key: backend-key-0123456789}]
 objects:
   - {pattern: 'job.{id}', guard: 'action == "subscribe" && actor.id == params.id'}
-  - {pattern: 'open.**', guard: public}
+  - {pattern: 'open.**', guard: public, write: true}
 `
 
 // Shows O19.

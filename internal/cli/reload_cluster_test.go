@@ -86,7 +86,7 @@ func TestReloadRotatesTheSecretOfTheBackend(t *testing.T) {
 	}))
 	t.Cleanup(backend.Close)
 	yaml := strings.NewReplacer("PORT", "0", "anonymous: true", "anonymous: true, jwt: {secret: "+jwtSecret+"}",
-		"[{pattern: a, guard: public}]", "[{pattern: 'asked.*', guard: app}, {pattern: a, guard: public}]").Replace(reloadYAML)
+		"[{pattern: a, guard: public, write: true}]", "[{pattern: 'asked.*', guard: app}, {pattern: a, guard: public, write: true}]").Replace(reloadYAML)
 	s := serveYAML(t, yaml+"streams: {objects: memory}\nmutations: [{name: pay, guard: public, call: /pay}]\napp: {url: '"+backend.URL+"', secret: "+before+"}\n")
 	if !s.allows("asked.1") {
 		t.Error("the backend was not asked before the rotation")

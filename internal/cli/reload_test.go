@@ -17,7 +17,7 @@ addr: 127.0.0.1:PORT
 timing: {drain_window: 0s}
 auth: {anonymous: true}
 backend_keys: [{name: root, key: ` + reloadKey + `, role: admin}, ` + operatorKeys + `]
-channels: [{pattern: a, guard: public}]
+channels: [{pattern: a, guard: public, write: true}]
 `
 )
 

@@ -138,7 +138,7 @@ auth:
   anonymous: %v
   api_keys: [{name: robot, key: client-key-0123456789}]
   jwt: {secret_env: SECRET, audience: [here]}
-channels: [{pattern: '**', guard: public}]
+channels: [{pattern: '**', guard: public, write: true}]
 `
 	for _, c := range []struct {
 		name, token string
@@ -177,7 +177,7 @@ channels: [{pattern: '**', guard: public}]
 // A mistyped key must not make a program anonymous, also where nobody has a token.
 func TestServerWithoutVerifierRefusesTokens(t *testing.T) {
 	t.Parallel()
-	s := serve(t, "auth: {anonymous: true}\nchannels: [{pattern: '**', guard: public}]", nil)
+	s := serve(t, "auth: {anonymous: true}\nchannels: [{pattern: '**', guard: public, write: true}]", nil)
 	wantCode(t, dialError(t, s.url, "x"), wire.CodeSocketUnauthenticated)
 	if err := publish(t, connect(t, s.url, ""), "a"); err != nil {
 		t.Errorf("without a token: %v", err)
@@ -190,7 +190,7 @@ func TestGuardsOfTheConfigurationDecide(t *testing.T) {
 	s := serve(t, `
 auth: {anonymous: true, jwt: {secret: `+jwtSecret+`}}
 channels:
-  - {pattern: 'org.{org}', guard: 'actor.claims.org == params.org'}
+  - {pattern: 'org.{org}', guard: 'actor.claims.org == params.org', write: true}
   - {pattern: 'news', guard: readonly}
   - {pattern: 'broken', guard: '1 / (2 - 2) == 1'}
 `, nil)
@@ -280,7 +280,7 @@ func TestServeSpeaksTLS(t *testing.T) {
 // Shows S30.
 func TestStopDrainsAndClientsComeBackToTheNextServer(t *testing.T) {
 	t.Parallel()
-	const config = "addr: %s\nauth: {anonymous: true}\nchannels: [{pattern: '**', guard: public, presence: true}]\ntiming: {drain_window: 2s}\n"
+	const config = "addr: %s\nauth: {anonymous: true}\nchannels: [{pattern: '**', guard: public, write: true, presence: true}]\ntiming: {drain_window: 2s}\n"
 	first := serve(t, fmt.Sprintf(config, "127.0.0.1:0"), nil)
 	addr := strings.TrimPrefix(first.url, "http://")
 	var live atomic.Int32
@@ -371,7 +371,7 @@ func TestTokensAndKeysAreInNoLog(t *testing.T) {
 	s := serve(t, `
 auth: {jwt: {secret: `+jwtSecret+`}}
 backend_keys: [{name: b, key: backend-key-0123456789}]
-channels: [{pattern: 'ok', guard: public}, {pattern: 'fails', guard: '1 / (2 - 2) == 1'}]
+channels: [{pattern: 'ok', guard: public, write: true}, {pattern: 'fails', guard: '1 / (2 - 2) == 1'}]
 log: {level: debug}
 `, nil)
 	c := connect(t, s.url, good)

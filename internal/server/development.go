@@ -197,7 +197,7 @@ func (d *Development) declareOwn(tw *node.Node) error {
 	if d == nil {
 		return nil
 	}
-	return tw.Channel(StateChannel, node.ChannelOptions{History: &node.History{TTL: 1000 * time.Hour}, Guard: func(_ context.Context, a node.Access) error {
+	return tw.Channel(StateChannel, node.ChannelOptions{History: &node.History{TTL: 1000 * time.Hour}, Write: true, Guard: func(_ context.Context, a node.Access) error {
 		if a.Actor.Claims[via] != viaStart {
 			return node.ErrDenied
 		}
@@ -210,15 +210,15 @@ func (d *Development) declareRest(tw *node.Node, cfg config.Config) error {
 	if d == nil {
 		return nil
 	}
-	err := tw.Channel("**", node.ChannelOptions{Guard: d.guard(node.Public), Presence: true})
+	err := tw.Channel("**", node.ChannelOptions{Guard: d.guard(node.Public), Write: true, Presence: true})
 	if err != nil && len(cfg.Channels) == 0 { // otherwise ** is declared
 		return err
 	}
-	err = tw.Object("**", node.ObjectOptions{Guard: node.Public})
+	err = tw.Object("**", node.ObjectOptions{Guard: node.Public, Write: true})
 	if err != nil && len(cfg.Objects) == 0 {
 		return err
 	}
-	err = tw.DurableStream("**", node.DurableStreamOptions{Guard: node.Public})
+	err = tw.DurableStream("**", node.DurableStreamOptions{Guard: node.Public, Write: true})
 	if err != nil && len(cfg.DurableStreams) == 0 {
 		return err
 	}

@@ -17,6 +17,7 @@ func declareDurableStreams(tw *node.Node, env guards, cfg config.Config) error {
 		opts := node.DurableStreamOptions{
 			Guard: guard, Row: row, TTL: s.TTL, Idle: s.Idle, MaxBytes: s.MaxBytes, Lease: s.Lease, Webhooks: webhookTypes(s.Webhooks),
 		}
+		opts.Write = config.ClientsWrite(s.Write, s.Guard)
 		if err := tw.DurableStream(s.Pattern, opts); err != nil {
 			return config.Errorf("durable_streams[%d]: %s", i, wire.AsError(err).Message)
 		}

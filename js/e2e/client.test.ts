@@ -54,7 +54,7 @@ describe.each(matrix(CASES, 4))('a client with tabs: %s, by %s', (tabs, transpor
     sql("CREATE TABLE cards (id INTEGER PRIMARY KEY, title TEXT); INSERT INTO cards (title) VALUES ('one')")
     server = await DemoServer.start(`
 auth: {jwt: {secret: ${SECRET}}}
-channels: [{pattern: 'room.{n}', guard: public, presence: true, history: {size: 1000, ttl: 1h}}]
+channels: [{pattern: 'room.{n}', guard: public, write: true, presence: true, history: {size: 1000, ttl: 1h}}]
 database: sqlite:${database}
 queries: [{name: cards, from: cards, columns: [title], order: id, limit: 100, guard: public}]
 `)

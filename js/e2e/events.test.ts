@@ -41,8 +41,8 @@ backend_keys: [{name: app, key: ${KEY}}]
 app: {url: "${site.url}/tidewire", secret: the-app-secret-0123456789, ask: connect}
 streams: {channels: "sqlite:${join(inject('folder'), 'events-channels.db')}", objects: memory}
 timing: {drain_window: 100ms}
-channels: [{pattern: news, guard: authenticated, history: {size: 100}}]
-objects: [{pattern: job, guard: authenticated}]
+channels: [{pattern: news, guard: authenticated, write: true, history: {size: 100}}]
+objects: [{pattern: job, guard: authenticated, write: true}]
 `)
   nginx = await startNginx(server.url, site.url)
 })

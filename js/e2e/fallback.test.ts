@@ -20,7 +20,7 @@ declare const window: { client: Client; heard: unknown[]; connectedMs: number }
 const CHANNELS = `
 auth: {jwt: {secret: ${SECRET}}}
 allowed_origins: ['http://127.0.0.1:*']
-channels: [{pattern: 'room.*', guard: public, presence: true}]
+channels: [{pattern: 'room.*', guard: public, write: true, presence: true}]
 `
 let browser: Browser
 let server: DemoServer

@@ -25,7 +25,7 @@ beforeAll(async () => {
   server = await DemoServer.start(`
 database: sqlite:${database}
 auth: {jwt: {secret: ${SECRET}}}
-channels: [{pattern: 'room.*', guard: public, presence: true, history: {size: 10, ttl: 1h}}]
+channels: [{pattern: 'room.*', guard: public, write: true, presence: true, history: {size: 10, ttl: 1h}}]
 entities: [{name: card, from: cards}, {name: note, from: notes}]
 queries: [{name: board, entity: card, order: id, guard: public, include: {notes: {many: note, by: card, order: id}}}]
 `)

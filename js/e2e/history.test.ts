@@ -13,7 +13,7 @@ const KEY = 'e2e-key-of-the-backend'
 const CONFIG = `
 auth: {anonymous: true}
 backend_keys: [{name: e2e, key: ${KEY}}]
-channels: [{pattern: 'log.**', guard: public, history: {size: 1000, ttl: 1h}}]
+channels: [{pattern: 'log.**', guard: public, write: true, history: {size: 1000, ttl: 1h}}]
 `
 
 let browser: Browser

@@ -30,7 +30,7 @@ beforeAll(async () => {
 database: sqlite:${database}
 backend_keys: [{name: e2e, key: ${KEY}}]
 auth: {jwt: {secret: ${SECRET}}}
-channels: [{pattern: 'room.*', guard: public, presence: true, history: {size: 10, ttl: 1h}}]
+channels: [{pattern: 'room.*', guard: public, write: true, presence: true, history: {size: 10, ttl: 1h}}]
 entities: [{name: card, from: cards, visible: 'TRUE', write: 'TRUE', writable: [title]}]
 queries: [{name: board, entity: card, order: id, guard: public}]
 mutations:

@@ -12,7 +12,7 @@ const SUITES = ['channel/', 'client/vectors', 'connection/connection', 'connecti
 const NAMES = ['Node', 'Bun', 'Deno'] as const
 const CONFIG = `
 auth: {anonymous: true}
-channels: [{pattern: "chat.{room}", guard: public, history: {size: 100, ttl: 1h}}]
+channels: [{pattern: "chat.{room}", guard: public, write: true, history: {size: 100, ttl: 1h}}]
 `
 
 // It installs the runtimes.

@@ -220,7 +220,7 @@ it('each tab gets the current state of a channel', async () => {
   const own = await DemoServer.start(`
 allowed_origins: ${nginx.url}
 app: {url: "${site.url}/state", secret: "${SECRET}", ask: connect, timeout: 25s}
-channels: [{pattern: a, guard: public, state: app, history: {size: 10}}]
+channels: [{pattern: a, guard: public, write: true, state: app, history: {size: 10}}]
 `)
   onTestFinished(() => own.stop())
   const context = await login('9/a')

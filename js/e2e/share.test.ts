@@ -11,7 +11,7 @@ const KEY = 'e2e-key-of-the-backend'
 const CONFIG = `
 auth: {jwt: {secret: ${SECRET}}}
 backend_keys: [{name: e2e, key: ${KEY}}]
-channels: [{pattern: 'log.**', guard: public, presence: true, history: {size: 1000, ttl: 1h}}]
+channels: [{pattern: 'log.**', guard: public, write: true, presence: true, history: {size: 1000, ttl: 1h}}]
 `
 
 type Carries = { message: number; presence: string; state: number }

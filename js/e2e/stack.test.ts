@@ -166,7 +166,7 @@ mutations: [{name: ping, call: /ping, guard: public}]
 )
 
 it('separately built bundles share one client and socket', async () => {
-  const { url } = await behindNginx('auth: {anonymous: true}\nchannels: [{pattern: room, guard: public}]')
+  const { url } = await behindNginx('auth: {anonymous: true}\nchannels: [{pattern: room, guard: public, write: true}]')
   const tab = await browser.newPage()
   const { sockets } = record(tab)
   await tab.goto(`${url}/app/`)

@@ -81,8 +81,8 @@ it.runIf(process.env.TIDEWIRE_TEST_LONG === '1')(
 auth: {anonymous: true}
 backend_keys: [{name: app, key: ${key}}]
 streams: {objects: 'sqlite:${join(folder, 'streams.db')}'}
-channels: [{pattern: news, guard: public}]
-durable_streams: [{pattern: 'reply.*', guard: public, lease: 1h}]
+channels: [{pattern: news, guard: public, write: true}]
+durable_streams: [{pattern: 'reply.*', guard: public, write: true, lease: 1h}]
 `)
     onTestFinished(() => server.stop())
     const call = await startWorker(folder, server.url)

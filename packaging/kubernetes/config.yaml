@@ -7,6 +7,7 @@ backend_keys:
 channels:
   - pattern: room.{room}
     guard: actor.id != ""
+    write: true
     presence: true
     history: {size: 1000, ttl: 24h}
 streams: {channels: sqlite:tidewire.db}

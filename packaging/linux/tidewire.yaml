@@ -14,5 +14,6 @@ addr: ":8080"
 # channels:
 #   - pattern: room.{room}
 #     guard: actor.id != ""
+#     write: true
 #     presence: true
 #     history: {size: 1000, ttl: 24h}

@@ -93,7 +93,7 @@ func newFleet(t *testing.T, shared engine) *fleet {
 		conf := filepath.Join(t.TempDir(), "tidewire.yaml")
 		addr := fmt.Sprintf("127.0.0.1:%d", freePort(t))
 		text := fmt.Sprintf("name: %s\naddr: %s\nauth: {anonymous: true}\nbackend_keys: [{name: e2e, key: %s}]\ntiming: {drain_window: 1s, presence_grace: 5s}\n"+
-			"channels:\n  - {pattern: 'log.**', guard: public, history: {size: 100000, bytes: 100000000}}\n  - {pattern: '**', guard: public, presence: true}\n"+
+			"channels:\n  - {pattern: 'log.**', guard: public, write: true, history: {size: 100000, bytes: 100000000}}\n  - {pattern: '**', guard: public, write: true, presence: true}\n"+
 			"cluster: {engine: '%s'}\n", m.name, addr, key, through.String())
 		if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

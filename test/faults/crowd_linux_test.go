@@ -32,9 +32,9 @@ auth: {anonymous: true}
 timing: {idle_timeout: 1h} # these clients do not beat
 backend_keys: [{name: e2e, key: %s}]
 channels:
-  - {pattern: chat, guard: public, history: {size: 1000}}
-  - {pattern: feed, guard: public, policy: drop-oldest}
-  - {pattern: "junk.*", guard: public}
+  - {pattern: chat, guard: public, write: true, history: {size: 1000}}
+  - {pattern: feed, guard: public, write: true, policy: drop-oldest}
+  - {pattern: "junk.*", guard: public, write: true}
 `, s.addr, key)
 	if err := os.WriteFile(s.conf, []byte(config), 0o600); err != nil {
 		t.Fatal(err)

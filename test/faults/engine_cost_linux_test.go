@@ -46,7 +46,7 @@ func startMeteredNodes(t *testing.T, count int) (costMeter, []*server) {
 	return costMeter{t, conn}, startNodes(t, count, fmt.Sprintf(`auth: {anonymous: true}
 cluster: {engine: 'postgres://%s@%s:%d/engine?sslmode=disable'}
 app: {url: %q, secret: app-secret-0123456789, webhooks: [connected, disconnected]}
-channels: [{pattern: "room.*", guard: public, presence: true, webhooks: [joined, left]}]
+channels: [{pattern: "room.*", guard: public, write: true, presence: true, webhooks: [joined, left]}]
 `, c.User, c.Host, c.Port, backend.URL))
 }
 

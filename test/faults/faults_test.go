@@ -95,7 +95,7 @@ func newServer(t *testing.T, config string) *server {
 	t.Helper()
 	addr := fmt.Sprintf("127.0.0.1:%d", freePort(t))
 	conf := filepath.Join(t.TempDir(), "tidewire.yaml")
-	text := fmt.Sprintf("addr: %s\nauth: {anonymous: true}\nbackend_keys: [{name: e2e, key: %s}]\nchannels: [{pattern: \"**\", guard: public, presence: true}]\n%s", addr, key, config)
+	text := fmt.Sprintf("addr: %s\nauth: {anonymous: true}\nbackend_keys: [{name: e2e, key: %s}]\nchannels: [{pattern: \"**\", guard: public, write: true, presence: true}]\n%s", addr, key, config)
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

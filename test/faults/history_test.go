@@ -28,7 +28,7 @@ func TestHistoryIsExactWhenTheServerIsKilled(t *testing.T) {
 	addr := fmt.Sprintf("127.0.0.1:%d", freePort(t))
 	conf := filepath.Join(t.TempDir(), "tidewire.yaml")
 	text := fmt.Sprintf("addr: %s\nauth: {anonymous: true}\nbackend_keys: [{name: e2e, key: %s}]\nstreams: {channels: 'sqlite:history.db', objects: 'sqlite:history.db'}\n"+
-		"channels: [{pattern: 'log.**', guard: public, history: {size: 1000000, bytes: 1000000000}}]\n", addr, key)
+		"channels: [{pattern: 'log.**', guard: public, write: true, history: {size: 1000000, bytes: 1000000000}}]\n", addr, key)
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

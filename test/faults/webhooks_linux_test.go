@@ -184,7 +184,7 @@ func webhooksSurviveKills(t *testing.T, count int, settings string) *webhookBack
 	t.Cleanup(b.kill)
 	nodes := startNodes(t, count, settings+fmt.Sprintf(`auth: {jwt: {secret: %s}}
 app: {url: "http://%s", secret: app-secret-0123456789, webhooks: [connected, disconnected]}
-channels: [{pattern: "room.*", guard: authenticated, presence: true, webhooks: [joined, left, occupied, vacated]}]
+channels: [{pattern: "room.*", guard: authenticated, write: true, presence: true, webhooks: [joined, left, occupied, vacated]}]
 `, webhookJWTSecret, b.addr))
 
 	want, events := map[string][]tidewire.WebhookType{}, 0

@@ -79,7 +79,7 @@ cluster: {engine: '%s'}
 timing: {presence_grace: 1s}
 limits: {frames_per_second: 100000, frame_burst: 1000}
 app: {url: %q, secret: app-secret-0123456789}
-channels: [{pattern: "room.*", guard: public, webhooks: [%s]}]
+channels: [{pattern: "room.*", guard: public, write: true, webhooks: [%s]}]
 `, shared.url, backend.URL, declared))
 	testenv.Eventually(t, "all partitions have an owner", func() bool {
 		owned, _ := nodes[0].webhookTotals()

@@ -199,7 +199,7 @@ func TestSubscribeBurstCannotPassTheCap(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32
 	s := start(t, tidewire.Options{Limits: tidewire.Limits{ChannelsPerConnection: 10}}, func(n *tidewire.Node) error {
-		return n.Channel("slow.*", tidewire.ChannelOptions{Guard: func(ctx context.Context, _ tidewire.Access) error {
+		return n.Channel("slow.*", tidewire.ChannelOptions{Write: true, Guard: func(ctx context.Context, _ tidewire.Access) error {
 			asked.Add(1)
 			select {
 			case <-time.After(50 * time.Millisecond):
@@ -387,7 +387,7 @@ func TestFrameRateLimitComesFirst(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32
 	s := start(t, tidewire.Options{Limits: tidewire.Limits{FramesPerSecond: 1, FrameBurst: 20}}, func(n *tidewire.Node) error {
-		return n.Channel("counted.*", tidewire.ChannelOptions{Guard: func(context.Context, tidewire.Access) error {
+		return n.Channel("counted.*", tidewire.ChannelOptions{Write: true, Guard: func(context.Context, tidewire.Access) error {
 			asked.Add(1)
 			return nil
 		}})
@@ -694,7 +694,7 @@ func TestGuardsSeeParametersAsTheyWere(t *testing.T) {
 		return tidewire.ErrDenied
 	}
 	s := start(t, tidewire.Options{Authenticate: bearer}, func(n *tidewire.Node) error {
-		return n.Channel("user.{id}", tidewire.ChannelOptions{Guard: own})
+		return n.Channel("user.{id}", tidewire.ChannelOptions{Guard: own, Write: true})
 	})
 	for _, id := range []string{"auth0|5f7c", "ann@example.com", "Zoë", "a=2Eb", "=zz"} {
 		name, err := tidewire.ChannelName("user.{id}", map[string]string{"id": id})

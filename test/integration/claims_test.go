@@ -42,7 +42,7 @@ func TestClaimsOfTokensAndOfKeysAreExactForGuardsAndQueries(t *testing.T) {
 		return tokensOnly(r)
 	}
 	s := startBoard(t, opts, db, own)
-	err := s.Channel("user.{id}", tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+	err := s.Channel("user.{id}", tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 		if fmt.Sprint(a.Actor.Claims["uid"]) != a.Params["id"] {
 			return tidewire.ErrDenied
 		}
@@ -99,7 +99,9 @@ func TestATokenWithinItsLeewayIsGoodEverywhere(t *testing.T) {
 			}
 			return tidewire.AuthenticateWith(jwt)(r)
 		},
-	}, func(n *tidewire.Node) error { return n.Object("**", tidewire.ObjectOptions{Guard: tidewire.Public}) })
+	}, func(n *tidewire.Node) error {
+		return n.Object("**", tidewire.ObjectOptions{Guard: tidewire.Public, Write: true})
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	goWS, _, err := s.dialWS(token)

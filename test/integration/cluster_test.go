@@ -63,7 +63,7 @@ func startOn(t *testing.T, shared stream.Store, n int, opts tidewire.Options, de
 }
 
 func kept(n *tidewire.Node) error {
-	return n.Channel("kept.*", tidewire.ChannelOptions{Guard: tidewire.Public, History: &tidewire.History{Size: 10_000}, Presence: true})
+	return n.Channel("kept.*", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, History: &tidewire.History{Size: 10_000}, Presence: true})
 }
 
 // Subscribers on all nodes see one order, with history and without, whoever publishes where.
@@ -148,7 +148,7 @@ func TestClocksMayDifferByMinutes(t *testing.T) {
 			var later atomic.Int64
 			clock := func() time.Time { return time.Now().Add(off + time.Duration(later.Load())) }
 			nodes, _ := startOn(t, stream.NewMemory(stream.MemoryOptions{Now: clock}), 2, tidewire.Options{Authenticate: bearer}, func(n *tidewire.Node) error {
-				return n.Channel("kept.*", tidewire.ChannelOptions{Guard: tidewire.Public, Presence: true, History: &tidewire.History{TTL: time.Hour}})
+				return n.Channel("kept.*", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, Presence: true, History: &tidewire.History{TTL: time.Hour}})
 			})
 			ann, bob := nodes[0].connectAs("ok-ann"), nodes[1].connectAs("ok-bob")
 			for _, c := range []*client{ann, bob} {
@@ -470,7 +470,7 @@ func TestNumbersOfAChannelAreThoseOfAllNodes(t *testing.T) {
 func TestTextChannelsOfAnObjectAreOnOneNode(t *testing.T) {
 	t.Parallel()
 	nodes := startMany(t, 3, tidewire.Options{}, func(n *tidewire.Node) error {
-		return n.Object("o.*", tidewire.ObjectOptions{Guard: tidewire.Public})
+		return n.Object("o.*", tidewire.ObjectOptions{Guard: tidewire.Public, Write: true})
 	})
 	for round := range 5 {
 		object := fmt.Sprint("o.", round)
@@ -495,7 +495,7 @@ func TestTextChannelsOfAnObjectAreOnOneNode(t *testing.T) {
 func TestObjectsLeaveANodeThatDrainsAtOnce(t *testing.T) {
 	t.Parallel()
 	nodes := startMany(t, 2, tidewire.Options{DrainWindow: time.Minute}, func(n *tidewire.Node) error {
-		return n.Object("o.*", tidewire.ObjectOptions{Guard: tidewire.Public})
+		return n.Object("o.*", tidewire.ObjectOptions{Guard: tidewire.Public, Write: true})
 	})
 	stays := nodes[0].connect()
 	nodes[0].ask("POST", "o.1/channels/c/subscriptions", "", 200, nil)

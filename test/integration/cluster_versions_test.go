@@ -48,7 +48,7 @@ func (s *writtenLogs) has(part string) bool {
 }
 
 func versions(n *tidewire.Node) error {
-	return n.Object("o.*", tidewire.ObjectOptions{Guard: tidewire.Public})
+	return n.Object("o.*", tidewire.ObjectOptions{Guard: tidewire.Public, Write: true})
 }
 
 // Nodes of two versions run side by side during an upgrade. So what a node writes for the others

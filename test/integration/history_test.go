@@ -30,7 +30,7 @@ func startLog(t *testing.T, opts tidewire.Options, h tidewire.History, policy ti
 	t.Helper()
 	opts.Backend = auth.NewAPIKeys(map[string]auth.Identity{apiKey: {Subject: "backend"}})
 	return start(t, opts, func(n *tidewire.Node) error {
-		return n.Channel("log.**", tidewire.ChannelOptions{Guard: tidewire.Public, History: &h, Policy: policy, Presence: true})
+		return n.Channel("log.**", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, History: &h, Policy: policy, Presence: true})
 	})
 }
 

@@ -445,7 +445,7 @@ func TestCommandsInProgressAreBoundedInBytes(t *testing.T) {
 	at := newCheckpoint(t)
 	at.arm("publish")
 	s := start(t, tidewire.Options{}, func(n *tidewire.Node) error {
-		return n.Channel("slow", tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+		return n.Channel("slow", tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 			at.pass(string(a.Action))
 			return nil
 		}})
@@ -475,7 +475,7 @@ func TestStoreThatHangsStopsOnlyItsChannels(t *testing.T) {
 	t.Parallel()
 	store := hangingStore{stream.NewMemory(stream.MemoryOptions{}), make(chan struct{}), new(atomic.Int32)}
 	s := start(t, tidewire.Options{Streams: store, CommandTimeout: time.Minute}, func(n *tidewire.Node) error {
-		return n.Channel("log.*", tidewire.ChannelOptions{Guard: tidewire.Public, History: &tidewire.History{}})
+		return n.Channel("log.*", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, History: &tidewire.History{}})
 	})
 	t.Cleanup(func() { close(store.answers) }) // before the node stops
 	for range 10 {
@@ -524,7 +524,7 @@ func TestGuardThatHangsKeepsNoRights(t *testing.T) {
 	var waiting atomic.Int32
 	var withdrawn atomic.Bool
 	s := start(t, tidewire.Options{Authenticate: bearer, CommandTimeout: time.Minute}, func(n *tidewire.Node) error {
-		return n.Channel("room.*", tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+		return n.Channel("room.*", tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 			if a.Channel != "room.secret" {
 				waiting.Add(1)
 				<-answers

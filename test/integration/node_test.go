@@ -52,7 +52,7 @@ func start(t *testing.T, opts tidewire.Options, declare ...func(*tidewire.Node) 
 		opts.WriteTimeout = testenv.Patience // readers that stall come back, however busy the machine is
 	}
 	declare = append(declare, func(n *tidewire.Node) error {
-		return n.Channel("open.**", tidewire.ChannelOptions{Guard: tidewire.Public, Presence: true})
+		return n.Channel("open.**", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, Presence: true})
 	})
 	served := app.Start(t, opts, declare...)
 	return &server{Node: served.Node, t: t, logs: l, http: served.HTTP, stop: served.Stop}
@@ -305,7 +305,7 @@ func TestNodesOfOneNameGiveDifferentMessageIDs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := node.Channel("a", tidewire.ChannelOptions{Guard: tidewire.Public}); err != nil {
+		if err := node.Channel("a", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true}); err != nil {
 			t.Fatal(err)
 		}
 		p, err := node.Publish(t.Context(), "a", 1, tidewire.PublishOptions{})

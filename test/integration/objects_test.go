@@ -40,7 +40,7 @@ func objectServer(t *testing.T, o tidewire.Options, opts object.Options) (*serve
 	}
 	o.Objects = host
 	s := backend(t, o)
-	if err := s.Object("open.**", tidewire.ObjectOptions{Guard: tidewire.Public}); err != nil {
+	if err := s.Object("open.**", tidewire.ObjectOptions{Guard: tidewire.Public, Write: true}); err != nil {
 		t.Fatal(err)
 	}
 	return s, log
@@ -367,7 +367,7 @@ func TestIdempotencyKeysAreTheirCallersOwn(t *testing.T) {
 		Authenticate: byToken,
 		Backend:      auth.NewAPIKeys(map[string]auth.Identity{"key-1": {Subject: "shop"}, "key-2": {Subject: "stock"}}),
 	})
-	if err := s.Object("open.**", tidewire.ObjectOptions{Guard: tidewire.Public}); err != nil {
+	if err := s.Object("open.**", tidewire.ObjectOptions{Guard: tidewire.Public, Write: true}); err != nil {
 		t.Fatal(err)
 	}
 	post := func(token, addr, key string) (seq uint64, duplicate bool) {
@@ -817,7 +817,7 @@ func TestObjectsOverHTTPAskTheirGuard(t *testing.T) {
 		"broken": func(context.Context, tidewire.Access) error { return errors.New("down") },
 		"closed": nil,
 	} {
-		if err := s.Object(pattern, tidewire.ObjectOptions{Guard: guard}); err != nil {
+		if err := s.Object(pattern, tidewire.ObjectOptions{Guard: guard, Write: true}); err != nil {
 			t.Fatal(err)
 		}
 	}

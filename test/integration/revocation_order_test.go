@@ -250,7 +250,9 @@ func TestRevocationComesBeforeLaterData(t *testing.T) {
 			func(n *tidewire.Node) error {
 				return n.Channel("g.live", tidewire.ChannelOptions{Guard: guard, Presence: true})
 			},
-			func(n *tidewire.Node) error { return n.Object("o.*", tidewire.ObjectOptions{Guard: guard}) },
+			func(n *tidewire.Node) error {
+				return n.Object("o.*", tidewire.ObjectOptions{Guard: guard, Write: true})
+			},
 		}
 		o := tidewire.Options{Authenticate: bearer, CommandTimeout: testenv.Patience}
 		o.Cluster = &tidewire.Cluster{Store: open()}

@@ -353,7 +353,7 @@ func TestGuardsDoNotAskEachOtherForEver(t *testing.T) {
 		return nil
 	}
 	s = start(t, tidewire.Options{Authenticate: orgOfRequest}, func(n *tidewire.Node) error {
-		return errors.Join(n.Channel("a.*", tidewire.ChannelOptions{Guard: guard}), n.Object("doc", tidewire.ObjectOptions{Guard: guard}))
+		return errors.Join(n.Channel("a.*", tidewire.ChannelOptions{Guard: guard, Write: true}), n.Object("doc", tidewire.ObjectOptions{Guard: guard, Write: true}))
 	})
 	ann := s.connectAs("ann/red")
 	for i := range 3 {
@@ -461,14 +461,14 @@ func TestBusyClientIsAskedAboutAndTold(t *testing.T) {
 		Authenticate: orgOfRequest, Database: db, Limits: tidewire.Limits{FrameBurst: burst, FramesPerSecond: 1 << 20},
 		Reauthenticate: func(_ context.Context, token string) (*tidewire.Grant, error) { return orgOf(token) },
 	}, func(n *tidewire.Node) error {
-		return errors.Join(n.Query(board(tidewire.Public)), n.Channel("slow.*", tidewire.ChannelOptions{Guard: func(ctx context.Context, _ tidewire.Access) error {
+		return errors.Join(n.Query(board(tidewire.Public)), n.Channel("slow.*", tidewire.ChannelOptions{Write: true, Guard: func(ctx context.Context, _ tidewire.Access) error {
 			busy <- struct{}{}
 			select {
 			case <-free:
 			case <-ctx.Done():
 			}
 			return nil
-		}}), n.Channel("many.*", tidewire.ChannelOptions{Guard: func(context.Context, tidewire.Access) error {
+		}}), n.Channel("many.*", tidewire.ChannelOptions{Write: true, Guard: func(context.Context, tidewire.Access) error {
 			asked.Add(1)
 			return nil
 		}}))
@@ -555,7 +555,7 @@ func TestSubscriptionThatIsBeingLeftGetsNothingAfterReauthorize(t *testing.T) {
 	at.arm("publish")
 	denied := atomic.Bool{}
 	s := start(t, tidewire.Options{Authenticate: orgOfRequest}, func(n *tidewire.Node) error {
-		return n.Channel("room", tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+		return n.Channel("room", tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 			at.pass(string(a.Action))
 			if denied.Load() {
 				return tidewire.ErrDenied
@@ -597,7 +597,7 @@ func TestWithdrawnRightsEndWhatWaitsForObjects(t *testing.T) {
 	} {
 		denied := atomic.Bool{}
 		s := start(t, tidewire.Options{Authenticate: orgOfRequest}, func(n *tidewire.Node) error {
-			return n.Object("doc", tidewire.ObjectOptions{Guard: func(context.Context, tidewire.Access) error {
+			return n.Object("doc", tidewire.ObjectOptions{Write: true, Guard: func(context.Context, tidewire.Access) error {
 				if denied.Load() {
 					return tidewire.ErrDenied
 				}
@@ -703,7 +703,7 @@ func TestNothingOfADisconnectedActorIsPublished(t *testing.T) {
 	at := newCheckpoint(t)
 	at.arm("publish")
 	s := start(t, tidewire.Options{Authenticate: orgOfRequest}, func(n *tidewire.Node) error {
-		return n.Channel("room", tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+		return n.Channel("room", tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 			at.pass(string(a.Action))
 			return nil
 		}})
@@ -743,7 +743,7 @@ func TestPlaceThatWasLeftIsFreeAtOnce(t *testing.T) {
 	at := newCheckpoint(t)
 	at.arm("publish")
 	s := start(t, tidewire.Options{Database: cardsDB(t), Limits: tidewire.Limits{ChannelsPerConnection: 1, LiveQueriesPerConnection: 1}}, func(n *tidewire.Node) error {
-		return errors.Join(n.Query(board(tidewire.Public)), n.Channel("slow", tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+		return errors.Join(n.Query(board(tidewire.Public)), n.Channel("slow", tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 			at.pass(string(a.Action))
 			return nil
 		}}))
@@ -766,7 +766,7 @@ func TestActorWhoseConnectionIsClosingIsDisconnectedToo(t *testing.T) {
 	at := newCheckpoint(t)
 	at.arm("publish")
 	s := start(t, tidewire.Options{Authenticate: orgOfRequest, PresenceGrace: time.Minute}, func(n *tidewire.Node) error {
-		return n.Channel("room", tidewire.ChannelOptions{Presence: true, Guard: func(_ context.Context, a tidewire.Access) error {
+		return n.Channel("room", tidewire.ChannelOptions{Write: true, Presence: true, Guard: func(_ context.Context, a tidewire.Access) error {
 			at.pass(string(a.Action))
 			return nil
 		}})
@@ -803,7 +803,7 @@ func TestObjectRequestThatIsBeingAdmittedIsDisconnectedToo(t *testing.T) {
 	at := newCheckpoint(t)
 	at.arm("guard")
 	s := start(t, tidewire.Options{Authenticate: orgOfRequest}, func(n *tidewire.Node) error {
-		return n.Object("doc", tidewire.ObjectOptions{Guard: func(context.Context, tidewire.Access) error {
+		return n.Object("doc", tidewire.ObjectOptions{Write: true, Guard: func(context.Context, tidewire.Access) error {
 			at.pass("guard")
 			return nil
 		}})
@@ -851,7 +851,7 @@ func TestReauthorizeAsksAboutObjectsSideBySide(t *testing.T) {
 	var asking atomic.Int32
 	answer := make(chan struct{})
 	s := start(t, tidewire.Options{Authenticate: orgOfRequest, CommandTimeout: time.Hour}, func(n *tidewire.Node) error {
-		return n.Object("doc.*", tidewire.ObjectOptions{Guard: func(context.Context, tidewire.Access) error {
+		return n.Object("doc.*", tidewire.ObjectOptions{Write: true, Guard: func(context.Context, tidewire.Access) error {
 			if held.Load() {
 				asking.Add(1)
 				<-answer

@@ -463,7 +463,7 @@ func TestResyncIsBounded(t *testing.T) {
 func TestKeysOfMessagesAndStatesAreApart(t *testing.T) {
 	t.Parallel()
 	s := start(t, tidewire.Options{Limits: tidewire.Limits{FrameBytes: 128 << 10}}, func(n *tidewire.Node) error {
-		return n.Channel("late", tidewire.ChannelOptions{Guard: tidewire.Public, Presence: true, Policy: tidewire.PolicyLatest})
+		return n.Channel("late", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, Presence: true, Policy: tidewire.PolicyLatest})
 	})
 	watch, o := s.observe("late")
 	victim := s.connect()
@@ -491,7 +491,7 @@ func TestRosterThatIsOwedToABusyConnectionComes(t *testing.T) {
 	open := sync.OnceFunc(func() { close(gate) })
 	defer open()
 	s := start(t, tidewire.Options{Limits: tidewire.Limits{FrameBurst: 32, FramesPerSecond: 1 << 20}}, func(n *tidewire.Node) error {
-		return n.Channel("slow", tidewire.ChannelOptions{Guard: func(context.Context, tidewire.Access) error {
+		return n.Channel("slow", tidewire.ChannelOptions{Write: true, Guard: func(context.Context, tidewire.Access) error {
 			<-gate
 			return nil
 		}})
@@ -520,7 +520,7 @@ func TestRosterThatIsOwedToABusyConnectionComes(t *testing.T) {
 func TestRosterComesBesideAFeed(t *testing.T) {
 	t.Parallel()
 	s := start(t, tidewire.Options{}, func(n *tidewire.Node) error {
-		return n.Channel("feed", tidewire.ChannelOptions{Guard: tidewire.Public, Policy: tidewire.PolicyDropOldest})
+		return n.Channel("feed", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, Policy: tidewire.PolicyDropOldest})
 	})
 	pad := strings.Repeat("x", 60<<10)
 	publish := func(text string) {

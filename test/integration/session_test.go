@@ -27,17 +27,17 @@ func TestChannelsDenyByDefault(t *testing.T) {
 		return errors.Join(
 			n.Channel("closed.*", tidewire.ChannelOptions{}),
 			n.Channel("read.*", tidewire.ChannelOptions{Guard: tidewire.ReadOnly}),
-			n.Channel("hang.*", tidewire.ChannelOptions{Guard: func(ctx context.Context, _ tidewire.Access) error {
+			n.Channel("hang.*", tidewire.ChannelOptions{Write: true, Guard: func(ctx context.Context, _ tidewire.Access) error {
 				<-ctx.Done()
 				return ctx.Err()
 			}}),
-			n.Channel("fails.*", tidewire.ChannelOptions{Guard: func(context.Context, tidewire.Access) error {
+			n.Channel("fails.*", tidewire.ChannelOptions{Write: true, Guard: func(context.Context, tidewire.Access) error {
 				if failing.Load() {
 					return errBackendDown
 				}
 				return nil
 			}}),
-			n.Channel("mine.{who}", tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+			n.Channel("mine.{who}", tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 				if a.Params["who"] != a.Actor.ID || a.Actor.Claims["name"] != a.Actor.ID {
 					return fmt.Errorf("not yours: %w", tidewire.ErrDenied)
 				}
@@ -79,7 +79,7 @@ func TestPatternsWithParameters(t *testing.T) {
 	t.Parallel()
 	var got sync.Map
 	record := func(name string) tidewire.ChannelOptions {
-		return tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+		return tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 			got.Store(a.Channel, name+fmt.Sprint(a.Params))
 			return nil
 		}}
@@ -123,7 +123,7 @@ func TestSlowSubscribeHoldsUpItsChannelAlone(t *testing.T) {
 	t.Parallel()
 	gate := make(chan struct{})
 	s := start(t, tidewire.Options{}, func(n *tidewire.Node) error {
-		return n.Channel("slow", tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+		return n.Channel("slow", tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 			if a.Action == tidewire.ActionSubscribe {
 				<-gate
 			}
@@ -573,7 +573,7 @@ func TestDisconnect_EndsAllConnectionsOfAnActor(t *testing.T) {
 func TestPanicInGuardCostsOneConnection(t *testing.T) {
 	t.Parallel()
 	s := start(t, tidewire.Options{}, func(n *tidewire.Node) error {
-		return n.Channel("boom", tidewire.ChannelOptions{Guard: func(context.Context, tidewire.Access) error { panic("guard") }})
+		return n.Channel("boom", tidewire.ChannelOptions{Write: true, Guard: func(context.Context, tidewire.Access) error { panic("guard") }})
 	})
 	a, b := s.connect(), s.connect()
 	a.send(`{"type":"subscribe","sid":"1","channel":"boom"}`)

@@ -217,8 +217,8 @@ func (w *world) start() {
 		w.t.Fatal(err)
 	}
 	for channel, o := range map[string]tidewire.ChannelOptions{
-		loggedChannel: {Guard: mayPublish, History: &tidewire.History{Size: 50}},
-		liveChannel:   {Guard: mayPublish, Presence: true},
+		loggedChannel: {Guard: mayPublish, Write: true, History: &tidewire.History{Size: 50}},
+		liveChannel:   {Guard: mayPublish, Write: true, Presence: true},
 	} {
 		if err := n.Channel(channel, o); err != nil {
 			w.t.Fatal(err)

@@ -48,7 +48,7 @@ func readWS(t *testing.T, conn *websocket.Conn) (ws.Message, error) {
 func TestGoWSClientsGetWhatNativeClientsPublish(t *testing.T) {
 	t.Parallel()
 	s := start(t, tidewire.Options{Authenticate: bearer}, func(n *tidewire.Node) error {
-		return n.Channel("process:{id}", tidewire.ChannelOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+		return n.Channel("process:{id}", tidewire.ChannelOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 			if a.Actor.ID != "alice" {
 				return tidewire.ErrDenied
 			}

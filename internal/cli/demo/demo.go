@@ -203,11 +203,12 @@ func newNode(secret []byte, key string, cards *sqlite.Database, o Options) (*tid
 		return nil, err
 	}
 	// Each page measures its latency on its own channel, which needs no history.
-	if err := node.Channel("demo.echo-*", tidewire.ChannelOptions{Guard: tidewire.Public}); err != nil {
+	if err := node.Channel("demo.echo-*", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true}); err != nil {
 		return nil, err
 	}
 	return node, node.Channel("demo.{room}", tidewire.ChannelOptions{
-		Guard: tidewire.Public, Presence: true, History: &tidewire.History{Size: 200, TTL: 7 * 24 * time.Hour},
+		Guard: tidewire.Public, Write: true, Presence: true,
+		History: &tidewire.History{Size: 200, TTL: 7 * 24 * time.Hour},
 	})
 }
 

@@ -50,6 +50,7 @@ const withoutDatabase = `
 channels:
   - pattern: room.{id}
     guard: "false" # who may use it? For example: authenticated, or params.id == actor.id
+    write: false # true lets those users publish
     presence: true
     history: {size: 100}
 

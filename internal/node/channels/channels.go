@@ -81,6 +81,7 @@ func (p Policy) hub() hub.Policy {
 // Options declares channels. The public tidewire.ChannelOptions documents its fields.
 type Options struct {
 	Guard         access.Guard
+	Write         bool
 	Row           *access.RowGuard
 	Incoming      func(ctx context.Context, m *Incoming) error
 	State         func(ctx context.Context, a access.Access) (any, error)
@@ -228,7 +229,8 @@ func (cs *Channels) Declare(pattern string, opts Options) error {
 	if err != nil {
 		return err
 	}
-	err = cs.rules.Declare(pattern, &declared{Options: opts, pattern: pattern, row: row, guard: access.Declared{Guard: opts.Guard}, webhooks: wants})
+	guard := opts.Guard.ForWrites(opts.Write || opts.Row != nil || opts.Incoming != nil)
+	err = cs.rules.Declare(pattern, &declared{Options: opts, pattern: pattern, row: row, guard: access.Declared{Guard: guard}, webhooks: wants})
 	if err == nil && len(opts.Webhooks) > 0 {
 		cs.Webhooks.Enable()
 	}

@@ -52,6 +52,7 @@ const maxTTL = 100 * 365 * 24 * time.Hour
 // Options declares streams. Package tidewire documents the fields.
 type Options struct {
 	Guard    access.Guard
+	Write    bool
 	Row      *access.RowGuard
 	TTL      time.Duration
 	Idle     time.Duration
@@ -183,7 +184,8 @@ func (s *Streams) Declare(pattern string, o Options) error {
 	if err != nil {
 		return err
 	}
-	d := &declared{Options: o, pattern: pattern, guard: access.Declared{Guard: o.Guard}, row: row, reportsClosing: reportsClosing}
+	guard := o.Guard.ForWrites(o.Write || o.Row != nil)
+	d := &declared{Options: o, pattern: pattern, guard: access.Declared{Guard: guard}, row: row, reportsClosing: reportsClosing}
 	if err := s.rules.Declare(pattern, d); err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ import (
 // Options declares objects. The public tidewire.ObjectOptions documents its fields.
 type Options struct {
 	Guard access.Guard
+	Write bool
 	Row   *access.RowGuard
 }
 
@@ -102,7 +103,8 @@ func (o *Objects) Declare(pattern string, opts Options) error {
 	if err != nil {
 		return err
 	}
-	return o.rules.Declare(pattern, &declared{guard: access.Declared{Guard: opts.Guard}, row: row})
+	guard := opts.Guard.ForWrites(opts.Write || opts.Row != nil)
+	return o.rules.Declare(pattern, &declared{guard: access.Declared{Guard: guard}, row: row})
 }
 
 // Routes returns the operations on objects.

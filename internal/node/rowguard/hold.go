@@ -90,7 +90,7 @@ func (g *Guards) Open(ctx context.Context, r Request) (*Hold, error) {
 		return nil, nil
 	}
 	if r.Action == access.Publish && r.Rule.Write == "" {
-		return nil, wire.Errorf(wire.CodeTopicForbidden, "only backends may write here, because the row guard has no write condition")
+		return nil, wire.Errorf(wire.CodeTopicForbidden, "only backends may write here, because the row guard has no write condition (row.write)")
 	}
 	h := &Hold{guards: g, key: r.Rule.keyOf(r.Name), action: r.Action, client: r.Client, actor: r.Actor}
 	if g.overdue() {

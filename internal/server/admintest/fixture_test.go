@@ -93,10 +93,10 @@ func withNode(t *testing.T, test func(*node), configure ...func(*tidewire.Option
 		}
 		n.Node = app.NewNode(t, options)
 		must(t,
-			n.Channel("open.*", tidewire.ChannelOptions{Guard: tidewire.Public}),
-			n.Channel("kept", tidewire.ChannelOptions{Guard: tidewire.Public, History: &tidewire.History{}}),
-			n.Channel("org.{org}", tidewire.ChannelOptions{Guard: guard(`actor.claims["plan"] == "pro" || actor.claims.org == params.org`, celrules.ChannelActions)}),
-			n.Channel("broken", tidewire.ChannelOptions{Guard: guard(`int(actor.id) > 0`, celrules.ChannelActions)}),
+			n.Channel("open.*", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true}),
+			n.Channel("kept", tidewire.ChannelOptions{Guard: tidewire.Public, Write: true, History: &tidewire.History{}}),
+			n.Channel("org.{org}", tidewire.ChannelOptions{Write: true, Guard: guard(`actor.claims["plan"] == "pro" || actor.claims.org == params.org`, celrules.ChannelActions)}),
+			n.Channel("broken", tidewire.ChannelOptions{Write: true, Guard: guard(`int(actor.id) > 0`, celrules.ChannelActions)}),
 			n.Rule(tidewire.Rule{Name: "own", Args: []string{"org"}, Where: "$org = $actor.org OR $actor.role = 'admin'"}),
 			n.Query(tidewire.Query{Definition: query.Definition{Name: "cards", From: "public.cards", Visible: "own(org)"}, Guard: tidewire.Public}),
 			n.Query(tidewire.Query{Definition: query.Definition{Name: "card", From: "public.cards", Visible: "TRUE", Where: "id = $id"}, Guard: guard(`input.id == "1"`, celrules.QueryActions)}),

@@ -19,13 +19,13 @@ import { type Application, Phone } from './phone.js'
 const SCHEMA = `CREATE TABLE messages (id TEXT PRIMARY KEY, chat TEXT, position INTEGER, author TEXT,
   message TEXT, status TEXT, stream TEXT, claim TEXT, version INTEGER);`
 const CONFIG = `channels:
-  - {pattern: "room.{id}", guard: public}
+  - {pattern: "room.{id}", guard: public, write: true}
 entities:
   - {name: message, from: messages}
 queries:
   - {name: messages, entity: message, where: chat = $chat, order: position DESC, page: {size: 50}, guard: public}
 durable_streams:
-  - {pattern: "reply.{chat}.{run}", guard: public}`
+  - {pattern: "reply.{chat}.{run}", guard: public, write: true}`
 const CHUNKS = [
   { type: 'text-start', id: 't' },
   { type: 'text-delta', id: 't', delta: 'Grüße 🌊' },

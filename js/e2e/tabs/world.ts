@@ -15,8 +15,8 @@ const KEY = 'e2e-key-of-the-backend'
 const config = (channels: number) => `
 backend_keys: [{name: e2e, key: ${KEY}}]
 channels:
-  - {pattern: 'log.**', guard: public, history: {size: 100000, ttl: 1h}}
-  - {pattern: 'plain.**', guard: public}
+  - {pattern: 'log.**', guard: public, write: true, history: {size: 100000, ttl: 1h}}
+  - {pattern: 'plain.**', guard: public, write: true}
 streams: {objects: memory}
 limits: {channels_per_connection: ${channels}, accepts_per_second: 100000, accept_burst: 65000}
 `

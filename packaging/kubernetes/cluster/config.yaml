@@ -11,6 +11,7 @@ backend_keys:
 channels:
   - pattern: room.{room}
     guard: actor.id != ""
+    write: true
     presence: true
     history: {size: 1000, ttl: 24h}
 # Clients move over this time, so that the other nodes and the database take them in at leisure.

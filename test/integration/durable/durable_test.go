@@ -235,7 +235,7 @@ func TestAWriterWhoseContextEndsFailsTheStream(t *testing.T) {
 func TestAClientCanOnlyReadAndStop(t *testing.T) {
 	t.Parallel()
 	store := memory()
-	opts := tidewire.DurableStreamOptions{Guard: func(_ context.Context, a tidewire.Access) error {
+	opts := tidewire.DurableStreamOptions{Write: true, Guard: func(_ context.Context, a tidewire.Access) error {
 		if a.Actor.ID == "ann" || a.Actor.ID == "bob" && a.Action == tidewire.ActionSubscribe {
 			return nil
 		}

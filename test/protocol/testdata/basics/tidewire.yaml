@@ -8,8 +8,8 @@ auth:
   jwt: {secret_env: TIDEWIRE_JWT_SECRET}
 backend_keys: [{name: backend, key_env: BACKEND_KEY}]
 channels:
-  - {pattern: "chat.{room}", guard: authenticated, presence: true, history: {size: 3, ttl: 24h}}
-  - {pattern: "org.{org}", guard: string(actor.claims.org) == params.org}
+  - {pattern: "chat.{room}", guard: authenticated, write: true, presence: true, history: {size: 3, ttl: 24h}}
+  - {pattern: "org.{org}", guard: string(actor.claims.org) == params.org, write: true}
   - {pattern: news, guard: readonly}
 rules:
   - {name: member, args: [project], where: $project IN (SELECT project_id FROM members WHERE user_id = $actor.id)}

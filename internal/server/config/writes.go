@@ -1,0 +1,62 @@
+package config
+
+import "strings"
+
+// Writes has the keys that say whether clients write to a channel, an object or a stream.
+type Writes struct {
+	List    string // the key of its list, such as channels
+	Index   int
+	Pattern string
+
+	guard, publish string
+	write          *bool
+	hasRow         bool
+	rowWrite       string
+}
+
+// Writes lists the channels, the objects and the streams.
+func (c *Config) Writes() (all []Writes) {
+	for i, ch := range c.Channels {
+		hasRow := ch.Row.Entity != ""
+		all = append(all, Writes{"channels", i, ch.Pattern, ch.Guard, ch.Publish, ch.Write, hasRow, ch.Row.Write})
+	}
+	for i, o := range c.Objects {
+		hasRow := o.Row.Entity != ""
+		all = append(all, Writes{"objects", i, o.Pattern, o.Guard, "", o.Write, hasRow, o.Row.Write})
+	}
+	for i, s := range c.DurableStreams {
+		hasRow := s.Row.Entity != ""
+		all = append(all, Writes{"durable_streams", i, s.Pattern, s.Guard, "", s.Write, hasRow, s.Row.Write})
+	}
+	return all
+}
+
+// IsUnstated reports whether only the default keeps clients from writing.
+func (w Writes) IsUnstated() bool {
+	switch strings.TrimSpace(w.guard) {
+	case ByApp, "readonly", "false":
+		return false
+	}
+	return w.write == nil && w.publish == "" && !w.hasRow
+}
+
+// ClientsWrite returns the value of the key write. Its default is true only for the guard app,
+// whose answers list the actions that they allow.
+func ClientsWrite(write *bool, guard string) bool {
+	if write != nil {
+		return *write
+	}
+	return strings.TrimSpace(guard) == ByApp
+}
+
+// checkWrites refuses a write: false that another key would overrule.
+func (c *Config) checkWrites() error {
+	for _, w := range c.Writes() {
+		isClosed := w.write != nil && !*w.write
+		if isClosed && (w.publish != "" || w.rowWrite != "") {
+			const problem = "write is false, but row.write or publish lets clients write; remove one"
+			return Errorf("%s[%d] %q: %s", w.List, w.Index, w.Pattern, problem)
+		}
+	}
+	return nil
+}
