@@ -81,6 +81,7 @@ func ExampleNode_Channel() {
 		log.Fatal(err)
 	}
 	err = tw.Channel("org.{org}.room.{room}", tidewire.ChannelOptions{
+		Write:    true,
 		Presence: true,
 		Guard: func(_ context.Context, a tidewire.Access) error {
 			if fmt.Sprint(a.Actor.Claims["org"]) != a.Params["org"] { // 7 or "7"

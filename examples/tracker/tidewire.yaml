@@ -4,7 +4,7 @@ auth: {jwt: {secret_env: JWT_SECRET}}
 streams: {objects: memory}
 
 channels:
-  - {pattern: online, presence: true, guard: action != "publish"}
+  - {pattern: online, presence: true, guard: readonly}
 
 rules:
   - {name: member, args: [project, user], where: $project IN (SELECT project_id FROM members WHERE user_id = $user)}

@@ -389,8 +389,8 @@ func TestCommandsOfTheDocumentationWork(t *testing.T) {
 	s := serve(t, `
 auth: {jwt: {secret: `+jwtSecret+`}}
 backend_keys: [{name: b, key: backend-key-0123456789}, {name: on-call, key: on-call-key-0123456789, role: admin}]
-channels: [{pattern: '**', guard: public, presence: true, history: {size: 10}}]
-objects: [{pattern: 'job.{id}', guard: public}]
+channels: [{pattern: '**', guard: public, write: true, presence: true, history: {size: 10}}]
+objects: [{pattern: 'job.{id}', guard: public, write: true}]
 profiling: true
 database: sqlite:`+path+`
 entities: [{name: card, from: cards, writable: [title]}]

@@ -46,7 +46,7 @@ mutations: [{name: remove, entity: person, delete: true, guard: actor.claims.rol
 mutations: [{name: remove, call: /remove, guard: authenticated}]
 app: {url: APP_URL, secret: app-secret-0123456789}`,
 	"A channel follows a row only with a row guard": ownProjects + `
-durable_streams: [{pattern: "project.{id}", guard: authenticated}]`,
+durable_streams: [{pattern: "project.{id}", guard: authenticated, write: false}]`,
 	"A backend key can act as any user": "",
 	"New columns are not hidden": `
 entities: [{name: person, from: staff, visible: org = $actor.org, hide: [salary]}]

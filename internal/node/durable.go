@@ -10,6 +10,7 @@ import (
 // its fields.
 type DurableStreamOptions struct {
 	Guard    Guard
+	Write    bool
 	Row      *RowGuard
 	TTL      time.Duration
 	Idle     time.Duration

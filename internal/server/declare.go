@@ -466,10 +466,15 @@ func declare(tw *node.Node, cfg config.Config, dev *Development, backend *app.Au
 			return config.Errorf("channels[%d] %q: guard: %v", i, c.Pattern, err)
 		}
 		guard, row := rowGuardOf(tw, guard, c.Row)
+		write := config.ClientsWrite(c.Write, c.Guard)
+		if dev != nil && row == nil { // The start page may write where other clients may not.
+			guard = guard.ForWrites(write || c.Publish != "")
+			write = true
+		}
 		if row == nil || audienceOf(c.Guard).NeedsRules() { // The node cannot see through the wrapper.
 			guard = dev.guard(guard)
 		}
-		if err := tw.Channel(c.Pattern, env.hooked(c, node.ChannelOptions{Guard: guard, Row: row, Presence: c.Presence, Policy: node.Policy(c.Policy), History: c.History.Options(), FlushInterval: c.FlushInterval})); err != nil {
+		if err := tw.Channel(c.Pattern, env.hooked(c, node.ChannelOptions{Guard: guard, Write: write, Row: row, Presence: c.Presence, Policy: node.Policy(c.Policy), History: c.History.Options(), FlushInterval: c.FlushInterval})); err != nil {
 			return config.Errorf("channels[%d]: %s", i, wire.AsError(err).Message)
 		}
 	}
@@ -479,7 +484,8 @@ func declare(tw *node.Node, cfg config.Config, dev *Development, backend *app.Au
 			return config.Errorf("objects[%d] %q: guard: %v", i, c.Pattern, err)
 		}
 		guard, row := rowGuardOf(tw, guard, c.Row)
-		if err := tw.Object(c.Pattern, node.ObjectOptions{Guard: guard, Row: row}); err != nil {
+		write := config.ClientsWrite(c.Write, c.Guard)
+		if err := tw.Object(c.Pattern, node.ObjectOptions{Guard: guard, Write: write, Row: row}); err != nil {
 			return config.Errorf("objects[%d]: %s", i, wire.AsError(err).Message)
 		}
 	}

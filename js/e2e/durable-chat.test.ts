@@ -147,7 +147,7 @@ entities:
 queries: [{name: chat, entity: chat, where: id = $id, include: {saved: {many: message, by: chat_id, order: id}}, guard: authenticated}]
 mutations: [{name: rename, entity: chat, update: {title: $title}, guard: authenticated}]
 durable_streams:
-  - {pattern: 'reply.idle.{run}', guard: authenticated, lease: 2s}
+  - {pattern: 'reply.idle.{run}', guard: authenticated, write: true, lease: 2s}
   - {pattern: 'reply.{chat}.{run}', guard: authenticated, lease: 1h, row: {entity: chat, key: {id: chat}, write: 'TRUE', never_reused: true}}
 `
   nodes = [await DemoServer.start(config), await DemoServer.start(config)]

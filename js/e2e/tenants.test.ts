@@ -27,7 +27,7 @@ beforeAll(async () => {
   server = await DemoServer.start(`
 database: sqlite:${database}
 auth: {jwt: {secret: ${SECRET}}}
-channels: [{pattern: 'room.*', guard: public}]
+channels: [{pattern: 'room.*', guard: public, write: true}]
 entities: [{name: card, from: cards, visible: org = $actor.org, writable: [title]}]
 queries: [{name: board, entity: card, order: id, guard: public}]
 mutations:

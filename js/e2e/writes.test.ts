@@ -33,7 +33,7 @@ beforeAll(async () => {
     DemoServer.start(`
 database: sqlite:${database}
 auth: {jwt: {secret: ${SECRET}}}
-channels: [{pattern: 'room.*', guard: public, presence: true, history: {size: 1000, ttl: 1h}}]
+channels: [{pattern: 'room.*', guard: public, write: true, presence: true, history: {size: 1000, ttl: 1h}}]
 entities: [{name: card, from: cards, writable: [title]}]
 queries: [{name: board, entity: card, order: 'made desc, id desc', limit: 100, guard: public}]
 mutations:

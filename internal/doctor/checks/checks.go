@@ -48,6 +48,7 @@ var list = []check{
 	{run: (*examination).access, needs: file},
 	{run: (*examination).documentNames, needs: file},
 	{run: (*examination).origins, needs: file},
+	{run: (*examination).clientWrites, needs: probe}, // It is advice for an upgrade, not for each start.
 	{run: (*examination).app, needs: probe},
 	{run: (*examination).webhooks, needs: probe},
 	{run: (*examination).issuers, needs: probe},

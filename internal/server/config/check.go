@@ -124,7 +124,7 @@ func (c *Config) check() error {
 			return Errorf("objects[%d] %q: guard is missing; want public, authenticated, readonly or an expression", i, o.Pattern)
 		}
 	}
-	return nil
+	return c.checkWrites()
 }
 
 // checkTogether refuses settings that are right alone and cannot work together.

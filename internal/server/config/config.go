@@ -132,6 +132,7 @@ type Key struct {
 type Channel struct {
 	Pattern  string `koanf:"pattern" yaml:"pattern"`
 	Guard    string `koanf:"guard" yaml:"guard"`
+	Write    *bool  `koanf:"write" yaml:"write,omitempty"`
 	Publish  string `koanf:"publish" yaml:"publish,omitempty"`
 	State    string `koanf:"state" yaml:"state,omitempty"`
 	Presence bool   `koanf:"presence" yaml:"presence"`
@@ -151,6 +152,7 @@ type Channel struct {
 type Object struct {
 	Pattern string `koanf:"pattern" yaml:"pattern"`
 	Guard   string `koanf:"guard" yaml:"guard"`
+	Write   *bool  `koanf:"write" yaml:"write,omitempty"`
 
 	Row RowGuard `koanf:"row" yaml:"row,omitempty"`
 

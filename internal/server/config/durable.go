@@ -9,6 +9,7 @@ import (
 type DurableStream struct {
 	Pattern  string        `koanf:"pattern" yaml:"pattern"`
 	Guard    string        `koanf:"guard" yaml:"guard"`
+	Write    *bool         `koanf:"write" yaml:"write,omitempty"`
 	Row      RowGuard      `koanf:"row" yaml:"row,omitempty"`
 	TTL      time.Duration `koanf:"ttl" yaml:"ttl,omitempty"`
 	Idle     time.Duration `koanf:"idle" yaml:"idle,omitempty"`

@@ -173,7 +173,7 @@ func declareProjects(t testing.TB, n *tidewire.Node, visible string) {
 			Row: &tidewire.RowGuard{Entity: "project", Key: map[string]string{"id": "project"}, NeverReused: app.OnMySQL()},
 		}),
 		n.Channel("prices.{id}", tidewire.ChannelOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: "project", NoBarrier: true}}),
-		n.Channel("plain.{id}", tidewire.ChannelOptions{Guard: tidewire.Authenticated}),
+		n.Channel("plain.{id}", tidewire.ChannelOptions{Guard: tidewire.Authenticated, Write: true}),
 		n.Object("project.{id}", tidewire.ObjectOptions{Guard: tidewire.Authenticated, Row: row}))
 }
 
