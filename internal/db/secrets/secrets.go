@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/snake"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 )
 
 // These match names in snake_case.
@@ -19,6 +20,9 @@ var (
 		`(recovery|backup|reset|verification|invite)_codes?|card_number|session_data)(_|$)|^tokens$`)
 	secretNumber = regexp.MustCompile(`passw(or)?d|secret|(^|_)(t?otp|pin|ssn|cvv|cvc|codes?|card_number)(_|$)`)
 	secretTable  = regexp.MustCompile(`(^|_)(token|secret|credential|api_key|apikey|verification)s?$`)
+	// harmlessWord matches the words that only begin like "secret". Others may be compounds.
+	harmlessWord = regexp.MustCompile(`secret(ar(y|ies|ial|iat)|ions?|ive|ly)(_|$)`)
+	flagName     = regexp.MustCompile(`^(is|has)_`)
 )
 
 // Mark sets [row.Column.Secret] in a table that an adapter has described. foreignKeys names the
@@ -32,6 +36,25 @@ func Mark(t *row.Table, foreignKeys []string) {
 
 // Likely reports whether a column of a table looks as if it holds a secret.
 func Likely(table string, c row.Column) bool {
+	name := snake.Case(c.Name)
+	if isTime(c.Type) || flagName.MatchString(name) {
+		return false
+	}
+	c.Name = harmlessWord.ReplaceAllString(name, "word$3")
+	return soundsSecret(table, c)
+}
+
+// AssumedHarmless reports whether a column sounds secret, but is taken for a time, a flag or a word
+// such as "secretary".
+func AssumedHarmless(table string, c row.Column) bool {
+	return soundsSecret(table, c) && !Likely(table, c)
+}
+
+func isTime(t row.Type) bool {
+	return t.Kind == row.Timestamp || t.Kind == row.TimestampTZ || timeformat.IsDeclared(row.Column{Type: t})
+}
+
+func soundsSecret(table string, c row.Column) bool {
 	name := snake.Case(c.Name)
 	isIDOrCount := strings.HasSuffix(name, "_id") || strings.HasSuffix(name, "_count")
 	if c.Type.Kind == row.Bool || strings.HasSuffix(name, "_at") || c.Type.Kind == row.Int && isIDOrCount {

@@ -58,6 +58,7 @@ var list = []check{
 	{run: (*examination).cluster, needs: probe},
 	{run: (*examination).wrongTables, needs: database, refuses: true},
 	{run: (*examination).queries, needs: database},
+	{run: (*examination).secretColumns, needs: database},
 	{run: (*examination).referenceCollations, needs: database},
 	{run: (*examination).rowGuardKeys, needs: database},
 	{run: (*examination).rowGuardIdentities, needs: database, refuses: true},
