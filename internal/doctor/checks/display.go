@@ -45,13 +45,14 @@ func isInterruption(f finding.Finding) bool {
 
 // replace shows the findings, except hints, and announces the new ones. All become warnings: a
 // critical finding of a server means that clients fail now, which the node reports by itself. The
-// hint that a rule ignores the actor is announced too, since it may be a leak.
+// hint that a rule ignores the actor is announced too, since it may be a leak, and so is that of a
+// withheld column, since a page may miss it.
 func (d *display) replace(found []finding.Finding) {
 	var warnings, hints []finding.Finding
 	for _, f := range found {
 		if f.Severity != finding.Hint {
 			warnings = append(warnings, f.As(finding.Warning))
-		} else if f.Code == accesslint.CodeIgnoresActor {
+		} else if f.Code == accesslint.CodeIgnoresActor || f.Code == codeWithheld {
 			hints = append(hints, f)
 		}
 	}
@@ -90,6 +91,7 @@ func LogTo(log *slog.Logger) func(finding.Finding) {
 			f.Log(log.With("mutation", f.Subject), "mutation writes without a rule")
 		case accesslint.CodeSecondEntity:
 			f.Log(log, "mutation may return private data")
+		case codeWithheld: // The node logs each such column itself, also after a migration.
 		case ruletimes.Code:
 			f.Log(log, "access rule compares times in different formats")
 		default:
