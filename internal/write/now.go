@@ -17,8 +17,6 @@ func timeValue(c row.Column, format string, at time.Time) (row.Value, error) {
 	case format != timeformat.Auto:
 	case t.Kind == row.Timestamp, t.Kind == row.Date, t.Kind == row.Opaque: // time is opaque
 		t = row.Type{Kind: row.TimestampTZ} // PostgreSQL converts it to the database's time zone
-	case !isDynamic(t) && (t.Kind == row.Float || t.Kind == row.Numeric) && timeformat.Of(c) == timeformat.Auto:
-		format = timeformat.Millis // A number cannot take the text.
 	default:
 		format = timeformat.Of(c)
 	}

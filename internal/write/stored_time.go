@@ -20,7 +20,7 @@ import (
 // sampleLifetime is how long the sample of a large table serves before it is taken again.
 const sampleLifetime = time.Minute
 
-// keptSample is an entry of [plan.timeFormats].
+// keptSample is an entry of [plan.timeFormats] or [Write.units].
 type keptSample struct {
 	timeformat.Sample
 	taken time.Time
@@ -55,6 +55,12 @@ func (r *run) present(ctx context.Context, column int, format string) (row.Value
 		}
 	}
 	c := r.table.Columns[column]
+	if format == timeformat.Auto && timeformat.NeedsUnit(c) {
+		format = r.w.unitOf(c).Format
+		if format == "" {
+			return row.Value{}, invalid(r.w.name, fmt.Errorf("%s: %s", timeformat.UnknownUnit(r.table, c), UnitFix))
+		}
+	}
 	v, err := timeValue(c, format, r.in.at)
 	if err != nil {
 		return v, invalid(r.w.name, fmt.Errorf("%s: %w", c.Name, err))

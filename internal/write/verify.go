@@ -3,12 +3,10 @@ package write
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/internal/db/timeformat"
 )
 
 // Verify calls [Write.Prepare] and has the database check the statements that change rows, without
@@ -75,26 +73,8 @@ func (w *Write) Warnings(ctx context.Context) ([]string, error) {
 	out := append(w.lintValues(p), short...)
 	late, err := w.lateCheckWarnings(ctx, p)
 	out = append(out, late...)
-	if err != nil || !p.dialect().DynamicTypes {
+	if err != nil || !p.dialect().DynamicTypes || !w.def.Delete {
 		return out, err
-	}
-	for _, s := range p.sets {
-		c := p.table.Columns[s.column]
-		if s.now != timeformat.Auto || timeformat.OfDefault(c) != "" {
-			continue
-		}
-		stored, err := timeformat.Stored(ctx, sqldialect.Latest{DB: w.db}, p.table, s.column)
-		if err != nil {
-			return out, err
-		}
-		if stored.Format == "" {
-			out = append(out, fmt.Sprintf(
-				"the time format of %s.%s is guessed from its type: replace $now with one of %s",
-				p.table.Table, c.Name, strings.Join(timeformat.All[1:], ", ")))
-		}
-	}
-	if !w.def.Delete {
-		return out, nil
 	}
 	reuses, err := p.dialect().ReusesKeys(ctx, sqldialect.Latest{DB: w.db}, p.table)
 	if reuses {

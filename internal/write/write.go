@@ -67,6 +67,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -121,6 +122,7 @@ type Write struct {
 	shown  func(entity string, table row.Name, column string) bool
 
 	compiling turn.Turn // of plan
+	units     sync.Map  // a [keptSample] by the name of a column: see [Write.sampleUnits]
 
 	// steps do the work of an upsert or of Definition.Steps. step is set in their writes.
 	steps   []*step
@@ -206,10 +208,14 @@ func (w *Write) Prepare(ctx context.Context) error {
 		}
 		return w.check(ctx)
 	}
-	if _, _, isCurrent, err := w.planBasis(ctx); isCurrent || err != nil {
+	_, _, isCurrent, err := w.planBasis(ctx)
+	if !isCurrent && err == nil {
+		err = w.compiling.Do(ctx, func() error { return w.replan(ctx) })
+	}
+	if err != nil {
 		return err
 	}
-	return w.compiling.Do(ctx, func() error { return w.replan(ctx) })
+	return w.sampleUnits(ctx)
 }
 
 // planBasis returns the present policies and version of the schema. isCurrent means that the plan

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -47,7 +48,7 @@ func IsDeclared(c row.Column) bool {
 // sampledRows is how many rows decide the format of a column.
 const sampledRows = 100
 
-// Selector is a transaction of SQLite.
+// Selector runs statements that return rows.
 type Selector interface {
 	Select(ctx context.Context, s feed.Select) ([]row.Row, error)
 }
@@ -120,34 +121,92 @@ func (s Sample) unit() time.Duration { return time.Second / time.Duration(math.P
 // a column with DEFAULT CURRENT_TIMESTAMP.
 //
 // It is the commonest format among the rows with the highest keys. If those have only NULL, as in
-// deleted_at, the other columns of the type DATETIME decide for a column of that type.
+// deleted_at, the other columns of the type DATETIME decide for a column of that type: first those
+// of its table, and then those of all tables.
 func Stored(ctx context.Context, tx Selector, t *row.Table, column int) (Sample, error) {
-	found, err := sample(ctx, tx, t, t.Columns[column])
+	own := t.Columns[column]
+	found, err := sample(ctx, tx, t, own)
+	if !isDateTime(own) {
+		return found, err
+	}
 	for i, c := range t.Columns {
-		isAlike := i != column && isDateTime(c) && isDateTime(t.Columns[column])
-		if isAlike && found.Format == "" && err == nil {
+		if i != column && isDateTime(c) && found.Format == "" && err == nil {
 			found, err = sample(ctx, tx, t, c)
 		}
 	}
+	if found.Format != "" || err != nil {
+		return found, err
+	}
+	isFull := found.IsFull
+	found, err = sampleOtherTables(ctx, tx, t, own)
+	found.IsFull = isFull
 	return found, err
 }
 
 func sample(ctx context.Context, tx Selector, t *row.Table, c row.Column) (Sample, error) {
-	anyValue := row.Column{Name: c.Name, Type: row.Type{Engine: t.Engine, Kind: row.Dynamic}}
-	result := &row.Table{Name: t.Name, Engine: t.Engine, Columns: []row.Column{anyValue}}
-	var order []string
-	for _, key := range t.Key {
-		order = append(order, sqltext.Quote(t.Columns[key].Name)+" DESC")
-	}
-	sql := "SELECT " + sqltext.Quote(c.Name) + " FROM " + sqltext.QuoteTable(t.Name)
-	if order != nil {
-		sql += " ORDER BY " + strings.Join(order, ", ")
-	}
-	sql += " LIMIT ?1"
-	rows, err := tx.Select(ctx, feed.Select{Table: result, SQL: sql, Args: []any{int64(sampledRows)}})
+	rows, err := tx.Select(ctx, feed.Select{Table: valuesOf(t, c), SQL: newestSQL(t, c, sampledRows)})
 	found := commonest(rows)
 	found.IsFull = len(rows) == sampledRows
 	return found, err
+}
+
+// alikeColumnsSQL selects the table, the name and the table's first key column for each column of a
+// type elsewhere. A tool for migrations writes its own table, in a format of its own.
+const alikeColumnsSQL = `SELECT t.name, c.name,
+		coalesce((SELECT name FROM pragma_table_info(t.name) WHERE pk = 1), 'rowid')
+	FROM pragma_table_list t, pragma_table_info(t.name) c
+	WHERE t.schema = 'main' AND t.type = 'table' AND t.name <> ?1 AND t.name NOT LIKE '%migration%'
+		AND c.type = ?2 COLLATE NOCASE
+	ORDER BY 1, 2`
+
+// sampleOtherTables takes a few rows from each column with the type of c, until it has enough.
+func sampleOtherTables(ctx context.Context, tx Selector, t *row.Table, c row.Column) (Sample, error) {
+	const rowsPerColumn = 10
+	names := valuesOf(t, c)
+	names.Columns = slices.Repeat(names.Columns, 3)
+	alike, err := tx.Select(ctx, feed.Select{Table: names, SQL: alikeColumnsSQL, Args: []any{t.Table, c.Type.Name}})
+	if err != nil {
+		return Sample{}, err
+	}
+	var times []row.Row
+	for _, r := range alike {
+		other := &row.Table{
+			Name: row.Name{Schema: t.Schema, Table: r[0].Text()}, Engine: t.Engine,
+			Columns: []row.Column{{Name: r[1].Text()}, {Name: r[2].Text()}}, Key: []int{1},
+		}
+		sql := newestSQL(other, other.Columns[0], rowsPerColumn)
+		rows, err := tx.Select(ctx, feed.Select{Table: valuesOf(t, c), SQL: sql})
+		if err != nil {
+			return Sample{}, err
+		}
+		times = append(times, slices.DeleteFunc(rows, func(r row.Row) bool { return OfValue(r[0]) == "" })...)
+		if len(times) >= sampledRows {
+			break
+		}
+	}
+	return commonest(times), nil
+}
+
+// newestSQL selects a column as v from the rows with the highest keys.
+func newestSQL(t *row.Table, c row.Column, limit int) string {
+	var order []string
+	for _, key := range t.Key {
+		order = append(order, "sampled."+sqltext.Quote(t.Columns[key].Name)+" DESC")
+	}
+	sql := "SELECT " + sqltext.Quote(c.Name) + " AS v FROM " + sqltext.QuoteTable(t.Name) + " AS sampled"
+	if order != nil {
+		sql += " ORDER BY " + strings.Join(order, ", ")
+	}
+	return sql + " LIMIT " + strconv.Itoa(limit)
+}
+
+// valuesOf describes a result with the values of one column. On SQLite they may have any type.
+func valuesOf(t *row.Table, c row.Column) *row.Table {
+	v := row.Column{Name: "v", Type: c.Type}
+	if t.Engine == row.SQLite {
+		v.Type = row.Type{Engine: t.Engine, Kind: row.Dynamic}
+	}
+	return &row.Table{Name: t.Name, Engine: t.Engine, Columns: []row.Column{v}}
 }
 
 func isDateTime(c row.Column) bool { return Of(row.Column{Type: c.Type}) == SQL }

@@ -44,7 +44,7 @@ var timeDefaults = []struct {
 
 // OfDefault returns the time format of a column's default, or "" if it shows none.
 func OfDefault(c row.Column) string {
-	if c.Type.Engine != row.SQLite && c.Type.Kind != row.Int {
+	if c.Type.Engine != row.SQLite && c.Type.Kind != row.Int && !isFractional(c.Type) {
 		return ""
 	}
 	text := strings.ToLower(strings.Join(strings.Fields(c.Default), ""))
@@ -65,10 +65,8 @@ var textFormats = map[string]string{"T": ISO, " ": SQL, "": Date}
 // one. Any ISO 8601 time is [ISO].
 func OfValue(v row.Value) string {
 	switch {
-	case v.Kind() == row.Int && v.Int() >= 1e11:
-		return Millis
-	case v.Kind() == row.Int && v.Int() >= 1e8:
-		return Seconds
+	case v.Kind() == row.Int:
+		return unitOf(float64(v.Int()))
 	case v.Kind() == row.Text:
 		if m := storedTime.FindStringSubmatch(v.Text()); m != nil {
 			return textFormats[m[1]]
@@ -78,6 +76,7 @@ func OfValue(v row.Value) string {
 }
 
 // Of returns the format that $now has in a column: that of its default, or else of its type.
+// If the column [NeedsUnit], that is a guess, which a mutation does not store.
 func Of(c row.Column) string {
 	if format := OfDefault(c); format != "" {
 		return format

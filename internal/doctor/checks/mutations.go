@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/server"
+	"github.com/tidewire/tidewire/internal/write"
 )
 
 // blockedMutations finds the valid mutations that the present row-level security lets only fail.
@@ -56,10 +57,14 @@ func (x *examination) mutationRisks(ctx context.Context) {
 		if m.Write == nil {
 			continue
 		}
-		warnings, err := m.Trial().Warnings(ctx)
+		trial := m.Trial()
+		warnings, err := trial.Warnings(ctx)
 		if err != nil {
 			x.failDatabase(err)
 			continue
+		}
+		for _, reason := range trial.UnknownUnits() {
+			x.warn("MUTATION_BLOCKED", m.Name, fmt.Sprintf("mutation %q is rejected, because %s", m.Name, reason), write.UnitFix)
 		}
 		for _, warning := range warnings { // Each text ends with its own advice.
 			x.warn("MUTATION_RISK", m.Name, fmt.Sprintf("mutation %q: %s", m.Name, warning), "change the mutation or its table as described")
