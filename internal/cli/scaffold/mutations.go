@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/rls"
 )
 
@@ -123,7 +124,15 @@ func (p *Plan) mayGrantAccess(e *Entity, column string) bool {
 	})
 	namesUser := ownerName.MatchString(name) || editorName.MatchString(name)
 	return privilegeName.MatchString(name) || namesUser || name == "org" || name == "tenant" ||
-		isID && tenantTable.MatchString(stem) || isKind || polymorphic(e.Table, column)
+		isID && tenantTable.MatchString(stem) || isKind || polymorphic(e.Table, column) ||
+		p.namesAnotherEntity(e, column)
+}
+
+// namesAnotherEntity reports whether tidewire check takes a column for a reference by its name.
+func (p *Plan) namesAnotherEntity(e *Entity, column string) bool {
+	return slices.ContainsFunc(p.Entities, func(other *Entity) bool {
+		return other != e && strings.EqualFold(snake.IDStem(column), other.Name)
+	})
 }
 
 // generatesKey reports whether an insert can leave a column of the key to the database. Without
@@ -176,6 +185,9 @@ func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, 
 			}
 			if mayUpdate && !key && updatedName.MatchString(name) {
 				update.set(c.Name, now)
+			}
+			if now == timeformat.Auto && timeformat.NeedsUnit(c) {
+				e.Notes = append(e.Notes, "nothing shows the unit of "+c.Name+": replace $now with $now.s or $now.ms")
 			}
 		default:
 			if !key {

@@ -20,8 +20,9 @@ var (
 	loginTable      = regexp.MustCompile(`(session|account|identity|authentication|authorization|login|connection)$`)
 	membershipTable = regexp.MustCompile(`(member|membership|collaborator|participant)$|(^|_)users?(_|$)`)
 	grantTable      = regexp.MustCompile(`(member|membership|collaborator|participant|permission|privilege|entitlement|subscription|invitation|invite|role)$|` +
-		`(^|_)(admin|moderator|manager|owner|staff|grant|acl|access|share|ban|auth_group)$`)
-	notJoinedTable = regexp.MustCompile(`invit|request|pending|applica|(^|_)(ban|bans|banned|block|blocks|blocked|muted?)(_|$)`)
+		`(^|_)(admin|moderator|manager|owner|staff|grant|acl|access|share|auth_group)$`)
+	banTable       = regexp.MustCompile(`(^|_)ban$|suspension$|(user|account|member)_?(ban|block)$`)
+	notJoinedTable = regexp.MustCompile(`invit|request|suspension|pending|applica|(^|_)(ban|bans|banned|block|blocks|blocked|muted?)(_|$)`)
 	reactionTable  = regexp.MustCompile(`(like|favou?rite|bookmark|vote|reaction)$|(^|_)(star|view|read)$`)
 	tenantTable    = regexp.MustCompile(`(^|_)(org|organi[sz]ation|tenant|workspace|team|company|account)$`)
 )
@@ -31,6 +32,7 @@ var (
 	loginName   = regexp.MustCompile(`^(provider_(account|user)_id|(access|refresh|id|session)_token|token(_hash|_digest)?|user_agent)$`)
 	expiryName  = regexp.MustCompile(`expir`)
 	roleName    = regexp.MustCompile(`^(is_)?(admin|owner)$|(^|_)(roles?|permissions?|access_level)(_id)?$|^can_`)
+	blockedName = regexp.MustCompile(`^(user|blocked(_user)?)_id$`)
 	contentName = regexp.MustCompile(`^(content|body|text|message|parts)$`)
 	memberName  = regexp.MustCompile(`^(\w*user|member|profile|person|account|a|b)(_id)?$`)
 	profileName = regexp.MustCompile(`^(((first|last|middle|full|display|given|family|nick)_?)?name|bio|about|headline|pronouns|location|` +
@@ -143,12 +145,19 @@ func (p *Plan) classify() {
 		links := s.users != nil && s.parents != nil && onlyLinks(t) && len(s.keys) <= 2 && !reactionTable.MatchString(name)
 		hasRole := s.users != nil && hasColumn(t, roleName) && !hasColumn(t, contentName)
 		s.person = p.users[t.Name] || strings.HasSuffix(name, "profile") && s.owner != ""
-		s.grants = !s.person && (grantTable.MatchString(name) || strings.HasSuffix(name, "user") || links || hasRole)
+		s.grants = !s.person && (grantTable.MatchString(name) || holdsBans(t, s) || strings.HasSuffix(name, "user") || links || hasRole)
 		p.shapes[t.Name] = s
 		if s.person || s.grants && (hasRole || membershipTable.MatchString(name)) && !notJoinedTable.MatchString(name) {
 			p.noteMembership(t, s)
 		}
 	}
+}
+
+// holdsBans recognizes bans, blocks and suspensions, which their users must not lift. A block of a
+// page or a calendar does not name one user who is blocked and another who blocks.
+func holdsBans(t *survey.Table, s *shape) bool {
+	isBlock := strings.HasSuffix(noun(t), "block") && len(s.users) > 1 && hasColumn(t, blockedName)
+	return isBlock || banTable.MatchString(noun(t))
 }
 
 // withImpliedKeys adds the references that ORMs can leave without a constraint.
