@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/base/snake"
 	"github.com/tidewire/tidewire/internal/server/celrules"
 	"github.com/tidewire/tidewire/internal/server/config"
 )
@@ -280,7 +281,7 @@ func (l *linter) unrestricted(w write, r read) string {
 // no rule tests the column.
 func (l *linter) uncheckedParent(w write, column string) string {
 	name := l.parents[reference{w.entity.Name, column}]
-	if stem, isID := strings.CutSuffix(strings.ToLower(strings.ReplaceAll(column, "_", "")), "id"); name == "" && isID && !strings.EqualFold(stem, w.entity.Name) {
+	if stem := snake.IDStem(column); name == "" && !strings.EqualFold(stem, w.entity.Name) {
 		name = stem
 	}
 	parent := l.entities[strings.ToLower(name)]
