@@ -17,7 +17,6 @@ import (
 type checkCmd struct {
 	Config string `short:"c" help:"Configuration file (default: tidewire.yaml)." placeholder:"FILE"`
 	Schema bool   `help:"Print the JSON Schema of the configuration instead."`
-	Strict bool   `hidden:"" help:"Has no effect, since check is always strict."`
 }
 
 // Run validates the configuration.

@@ -16,11 +16,15 @@ import (
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-// wantStrictPass runs some commands with --strict.
+// wantStrictPass runs some commands, and doctor with --strict.
 func wantStrictPass(t *testing.T, e env, name, config string, commands ...string) {
 	t.Helper()
 	for _, command := range commands {
-		if out, _, err := tw(t, e, command, "--strict", "-c", config); err != nil {
+		args := []string{command, "-c", config}
+		if command == "doctor" {
+			args = append(args, "--strict")
+		}
+		if out, _, err := tw(t, e, args...); err != nil {
 			t.Errorf("%s: %v\n%s\n%s", name, err, out, fileText(config))
 		}
 	}

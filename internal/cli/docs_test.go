@@ -481,7 +481,7 @@ func TestTheTutorialIsValid(t *testing.T) {
 		}
 		return out
 	}
-	run("check", "--strict")
+	run("check")
 	run("doctor", "--strict")
 	testenv.Written(t, "testdata/tutorial.gen.ts.txt", []byte(run("types", "--local")), *update)
 }

@@ -23,8 +23,8 @@ func TestRuleThatIgnoresTheActorGetsOnlyAHint(t *testing.T) {
 entities: [{name: card, from: cards, visible: gone IS NULL}]
 queries: [{name: q, guard: authenticated, entity: card}]`
 	fewFiles := env{"TIDEWIRE_LIMITS_CONNECTIONS": "10", "TIDEWIRE_HTTP_CONNECTIONS": "10"}
-	for _, command := range []string{"check", "doctor"} {
-		out, _, err := tw(t, fewFiles, command, "--strict", "-c", writeConfig(t, yaml))
+	for _, command := range [][]string{{"check"}, {"doctor", "--strict"}} {
+		out, _, err := tw(t, fewFiles, append(command, "-c", writeConfig(t, yaml))...)
 		if err != nil || !strings.Contains(out, "RULE_IGNORES_ACTOR") {
 			t.Errorf("%s: %v\n%s", command, err, out)
 		}

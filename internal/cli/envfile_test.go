@@ -73,7 +73,7 @@ func TestCommentInEnvFileIsNoSecret(t *testing.T) {
 func TestCheckWarnsOfAFileWithoutSettings(t *testing.T) {
 	t.Parallel()
 	for yaml, warns := range map[string]bool{"": true, "# a comment\n": true, "addr: 3000": false} {
-		_, stderr, err := tw(t, nil, "check", "--strict", "-c", file(t, "tidewire.yaml", yaml))
+		_, stderr, err := tw(t, nil, "check", "-c", file(t, "tidewire.yaml", yaml))
 		if err != nil || strings.Contains(stderr, "has no settings") != warns {
 			t.Errorf("%q: %v, %q", yaml, err, stderr)
 		}

@@ -60,7 +60,7 @@ func TestInitFollowsPoliciesAndGrants(t *testing.T) {
 	serve := func(t *testing.T, config, posts string) {
 		t.Helper()
 		s := serveProject(t, config, `&guard "false"`, "&guard authenticated")
-		mustRun(t, "check", "--strict", "-c", config)
+		mustRun(t, "check", "-c", config)
 		for query, want := range map[string]string{"posts": posts, "bills": "2", "faults": ""} {
 			if got := visibleIDs(t, s, bearer, query); got != want {
 				t.Errorf("%s = %q, want %q", query, got, want)

@@ -91,7 +91,7 @@ func TestInitSuggestionsLetTeamsShareRows(t *testing.T) {
 			}
 			wantInText(t, body, f[4:]...)
 		}
-		mustRun(t, "check", "--strict", "-c", writeConfig(t, strings.NewReplacer(acceptSuggestions...).Replace(fileText(config))))
+		mustRun(t, "check", "-c", writeConfig(t, strings.NewReplacer(acceptSuggestions...).Replace(fileText(config))))
 
 		withoutParents, _ := initProject(t, "--database", url, "--tables", "tasks")
 		wantInText(t, fileText(withoutParents), `visible: "FALSE" # who may see`)

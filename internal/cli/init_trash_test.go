@@ -20,7 +20,7 @@ func TestInitGeneratesATrash(t *testing.T) {
 		config, _ := initProject(t, "--database", url)
 		wantInText(t, fileText(config), "writable: [name]", "deleted_by: $actor.id", "name: deletedRoom\n    from: rooms\n    visible: \"FALSE\"")
 		mustRun(t, "doctor", "-c", config)
-		mustRun(t, "check", "--strict", "-c", writeConfig(t, strings.NewReplacer(acceptSuggestions...).Replace(fileText(config))))
+		mustRun(t, "check", "-c", writeConfig(t, strings.NewReplacer(acceptSuggestions...).Replace(fileText(config))))
 		s := serveProject(t, config, acceptSuggestions...)
 		await := func(query string, rows int) {
 			testenv.Eventually(t, "the rows of "+query, func() bool {

@@ -57,6 +57,8 @@ type Mutation struct {
 	Claims   []string
 	Input    []inputs.Field
 	Webhooks []webhooks.Type
+	// GuardIsPublic means that Guard is known to admit anonymous clients. The node sets it.
+	GuardIsPublic bool
 }
 
 // DefaultKeep is how long answers are kept if nothing else is said.
@@ -174,13 +176,14 @@ func New(c Config) *Mutations {
 }
 
 // ComparedWrites describes the mutations that detect conflicts, by name and alias. A client needs
-// that to send "before" for a definition that was not generated.
-func (ms *Mutations) ComparedWrites() map[string]*wire.ComparedWrite {
+// that to send "before" for a definition that was not generated. An anonymous client learns only
+// of public mutations.
+func (ms *Mutations) ComparedWrites(actor access.Actor) map[string]*wire.ComparedWrite {
 	ms.mu.RLock()
 	defer ms.mu.RUnlock()
 	writes := map[string]*wire.ComparedWrite{}
 	for name, d := range ms.byName {
-		if d.Write != nil && d.Write.Conflict {
+		if d.Write != nil && d.Write.Conflict && (actor.ID != "" || d.GuardIsPublic) {
 			writes[name] = d.Write.Compared()
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"unicode/utf8"
 
 	"github.com/tidewire/tidewire/internal/base/exact"
 	"github.com/tidewire/tidewire/internal/base/rejection"
@@ -170,9 +171,12 @@ func Encode(w io.Writer, v any) {
 	}
 }
 
-// Decode reads a body: exactly one JSON value of known members, of at most limit bytes.
+// Decode reads a body: exactly one JSON value of known members, in UTF-8 of at most limit bytes.
 func Decode(w http.ResponseWriter, r *http.Request, limit int64, v any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
+	if err == nil && !utf8.Valid(body) { // Decoding would replace such bytes.
+		return wire.Errorf(wire.CodeDataInvalid, "the body is not UTF-8")
+	}
 	if err == nil {
 		d := json.NewDecoder(bytes.NewReader(exact.Names(body, v)))
 		d.DisallowUnknownFields()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -23,7 +24,7 @@ type Writes interface {
 	// at most.
 	LookUp(ctx context.Context, cl source.Client, data []byte, limit int) ([]byte, error)
 	// ComparedWrites returns [wire.Welcome.Conflicts].
-	ComparedWrites() map[string]*wire.ComparedWrite
+	ComparedWrites(actor access.Actor) map[string]*wire.ComparedWrite
 }
 
 func (sv *Server) canLookUp() bool { return sv.Writes != nil && sv.Writes.CanLookUp() }

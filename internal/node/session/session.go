@@ -336,7 +336,7 @@ func (s *Session) welcome(first bool) {
 		Lookup:      sv.canLookUp(),
 	}
 	if first && sv.Writes != nil {
-		w.Conflicts = sv.Writes.ComparedWrites()
+		w.Conflicts = sv.Writes.ComparedWrites(s.Actor())
 	}
 	w.Session, _ = s.Identity()
 	if g := s.grant(); g != nil {
