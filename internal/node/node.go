@@ -500,6 +500,7 @@ func (n *Node) Mutation(m Mutation) error {
 	if err := n.requireRules(func(s reach.Scope) error { return s.Mutation(checked) }); err != nil {
 		return err
 	}
+	m.GuardIsPublic = isOneOf(m.Guard, Public, access.Public)
 	return n.writes.Declare(m)
 }
 
