@@ -2,7 +2,7 @@ import type { LinkedClient } from '../client/client.js'
 import type { Connection } from '../connection/types.js'
 import { mergeConflict } from '../mutation/conflict.js'
 import { parseName, temporaries, withoutKeys } from '../mutation/keys.js'
-import { classify, type Problem, post } from '../mutation/request.js'
+import { classify, isClosed, type Problem, post } from '../mutation/request.js'
 import { callSend } from '../mutation/send.js'
 import { TidewireError } from '../util/error.js'
 import type { Definitions } from './definitions.js'
@@ -39,6 +39,7 @@ export class Sender {
 
   /** Whether the server is reachable and has named the user. `wake` follows a successful probe. */
   _ready(wake: () => void): boolean {
+    if (isClosed(this.#connection)) return false
     if (!this.#identity._confirmed) {
       // Other tabs may be waiting for this one, even if nothing else here needs a connection.
       this.#connection.connectUnlessStopped()

@@ -10,7 +10,7 @@ import { encodeBatch, MAX_BATCH } from './batch.js'
 import { mergeConflict, pick } from './conflict.js'
 import { requireValid } from './input.js'
 import { callOnce } from './once.js'
-import { type Answer, type Attempt, classify, post } from './request.js'
+import { type Answer, type Attempt, classify, isClosed, post } from './request.js'
 import { faultDelay, giveUp, MAX_DELAY_MS, stalled } from './retry.js'
 import { type Changes, Seen } from './seen.js'
 import { callSend, isOnce } from './send.js'
@@ -66,7 +66,8 @@ class DirectQueue {
     this.#url = client._options.url
     this.#seen = new Seen(client)
     this.#batchesWrites = !!client._options.batchWrites
-    client.connection.subscribe(({ status }) => {
+    client.connection.subscribe(({ status, error }) => {
+      if (error?.code === 'CLOSED') for (const entry of this.#entries) this.#cancel(entry, error)
       if (status === 'connected') for (const entry of this.#entries) this.#bindIdentity(entry)
       if (status === 'connected' || status === 'signed-out') for (const entry of this.#entries) entry._wake?.()
     })
@@ -100,10 +101,10 @@ class DirectQueue {
     )
   }
 
-  #cancel(entry: Entry): boolean {
+  #cancel(entry: Entry, reason = new TidewireError('CANCELLED')): boolean {
     const { lastError } = entry._progress
     if ((entry._sentAt && !lastError) || !this.#entries.delete(entry)) return false
-    entry._result._reject(entry._sentAt && lastError ? stalled(lastError.message) : new TidewireError('CANCELLED'))
+    entry._result._reject(entry._sentAt && lastError ? stalled(lastError.message) : reason)
     entry._cancelled.abort()
     if (lastError) entry._wake?.()
     return !entry._sentAt
@@ -116,8 +117,8 @@ class DirectQueue {
     entry._started = true
     void this.#deliver(entry)
       .then(entry._result._resolve, (error: TidewireError) =>
-        // An earlier attempt may have been applied, and only its own identity could find out.
-        entry._result._reject(error.code === 'IDENTITY_CHANGED' && entry._sentAt ? stalled(error.message) : error),
+        // An earlier attempt may have been applied, and only a retry could find out.
+        entry._result._reject(endsRetries(error) && entry._sentAt ? stalled(error.message) : error),
       )
       .then(() => {
         this.#entries.delete(entry)
@@ -157,6 +158,7 @@ class DirectQueue {
 
   async #attempt(entry: Entry, mayBatch: boolean): Promise<Attempt> {
     const connection = this.#connection
+    if (isClosed(connection)) throw connection.stopped
     if (!entry._people.includes(connection.clearedPerson) || connection.state.getSnapshot().status === 'signed-out')
       throw new TidewireError('SIGNED_OUT')
     if (!sameIdentity(entry._identity, connection.identity)) throw new TidewireError('IDENTITY_CHANGED')
@@ -225,6 +227,7 @@ class DirectQueue {
     let hasToken = false
     const check = (token: string | undefined) => {
       hasToken = true
+      if (isClosed(this.#connection)) throw this.#connection.stopped
       this.#bindClaims(entry, token)
     }
     const attempt = await post(this.#connection, this.#url, {
@@ -236,10 +239,9 @@ class DirectQueue {
       check,
     })
     const { later, unsent = false } = attempt
-    const code = later?.code
     const renewable = hasToken && this.#connection.tokens._renewable
-    const final = code === 'IDENTITY_CHANGED' || (code === 'SOCKET_UNAUTHENTICATED' && !renewable)
-    return later && final ? { no: later, unsent } : attempt
+    const final = later && (endsRetries(later) || (later.code === 'SOCKET_UNAUTHENTICATED' && !renewable))
+    return final ? { no: later, unsent } : attempt
   }
 
   /** Binds a write to the identity that the server has named, unless it is bound already. */
@@ -278,6 +280,8 @@ class DirectQueue {
     })
   }
 }
+
+const endsRetries = ({ code }: TidewireError) => code === 'IDENTITY_CHANGED' || code === 'CLOSED'
 
 function noteFailure(entry: Entry, { code, cause }: TidewireError): void {
   entry._progress = { attempts: (entry._progress.attempts ?? 0) + 1, lastError: { code, message: cause } }

@@ -90,6 +90,9 @@ export function bounded<T>(
   })
 }
 
+/** Whether `close()` has stopped the client, which then starts no write until `connect()`. */
+export const isClosed = (connection: Connection) => connection.stopped?.code === 'CLOSED'
+
 /** Throws while the next token may be another user's: only a connection tells whose it is. */
 export function requireUser(connection: Connection): void {
   if (connection.tokens._taken !== null) return
