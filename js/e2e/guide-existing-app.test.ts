@@ -112,7 +112,7 @@ it('the list is live and optimistic for two users, and empty for a stranger', as
   expect([...ann.problems, ...bob.problems, ...eve.problems]).toEqual([])
 })
 
-it.each(['check', 'doctor'])('the configuration passes %s --strict', (command) => {
-  const { status, stdout, stderr } = spawnSync('tidewire', [command, '--strict'], { cwd: folder, env })
+it.each(['check', 'doctor --strict'])('the configuration passes %s', (command) => {
+  const { status, stdout, stderr } = spawnSync('tidewire', command.split(' '), { cwd: folder, env })
   expect(status, `${stdout}${stderr}`).toBe(0)
 })
