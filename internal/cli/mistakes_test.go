@@ -125,7 +125,7 @@ func TestRejectedWritesNameTheirCause(t *testing.T) {
 	db := newAppDB(t, testenv.Postgres(t), "CREATE TABLE notes (id serial PRIMARY KEY, a varchar(3), b varchar(3), at double precision, words tsvector)")
 	s := serve(t, db.config(`entities: [{name: note, from: notes, writable: [a, b]}]
 mutations:
-  - {name: add, entity: note, guard: public, insert: {a: $a, b: $b, at: $now}}
+  - {name: add, entity: note, guard: public, insert: {a: $a, b: $b, at: $now.ms}}
   - {name: remove, entity: note, guard: "false", delete: true}`), nil)
 	applyMutation(t, s, "add", "key-of-the-first-write", `{"a":"äöü","b":"x"}`)
 	db.want("SELECT (at > 1e12)::int FROM notes", "1")

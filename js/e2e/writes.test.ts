@@ -37,7 +37,7 @@ channels: [{pattern: 'room.*', guard: public, write: true, presence: true, histo
 entities: [{name: card, from: cards, writable: [title]}]
 queries: [{name: board, entity: card, order: 'made desc, id desc', limit: 100, guard: public}]
 mutations:
-  - {name: addCard, entity: card, insert: {title: $title, made: $now}, guard: public}
+  - {name: addCard, entity: card, insert: {title: $title, made: $now.ms}, guard: public}
   - {name: editCard, entity: card, update: {title: $title}, guard: public}
 `),
   ])

@@ -133,7 +133,7 @@ func TestDeclaredTimesMatchTheColumn(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, db table) {
 		cases := [][3]string{ // column, value, length of the stored text
-			{`bigint`, "$now", "13"},
+			{`bigint`, "$now.ms", "13"},
 			{`bigint`, "$now.s", "10"},
 			{`text`, "$now.sql", "19"},
 			{`text`, "$now.iso", "24"},
@@ -195,7 +195,7 @@ func TestDeclaredConflictsIgnoreServerValues(t *testing.T) {
 		db.exec(`CREATE TABLE things (id int PRIMARY KEY, v int, at bigint, editor text);
 			INSERT INTO things VALUES (1, 1, 2, 'bob')`)
 		ask := thingWriter(t, db, tidewire.Write{
-			Conflict: true, Update: map[string]any{"v": "$v", "at": "$now", "editor": "$actor.id"},
+			Conflict: true, Update: map[string]any{"v": "$v", "at": "$now.ms", "editor": "$actor.id"},
 		})
 		const edit = `{"id":1,"v":2},"before":{"v":1,"at":1,"editor":"ann"}`
 		want(t, ask(edit), 200, "")
@@ -285,8 +285,8 @@ func TestDeclaredWritesAreVerifiedWithoutEffect(t *testing.T) {
 			if db.Engine() != row.SQLite {
 				continue
 			}
-			if warnings, err := w.Warnings(t.Context()); err != nil || len(warnings) != 1 {
-				t.Errorf("%s: warnings %q, %v", event, warnings, err)
+			if warnings, err := w.Warnings(t.Context()); err != nil || len(warnings)+len(w.UnknownUnits()) != 1 {
+				t.Errorf("%s: warnings %q, unknown units %q, %v", event, warnings, w.UnknownUnits(), err)
 			}
 			db.exec(fmt.Sprintf(`CREATE TRIGGER on_%s AFTER %[1]s ON things BEGIN DELETE FROM gone; END`, event))
 			if err := w.Verify(t.Context()); !errors.Is(err, feed.ErrStatement) {

@@ -284,3 +284,13 @@ func TestOnMySQLAWriteFollowsAMigrationInTheLog(t *testing.T) {
 		t.Errorf("the new row is %v, want it with the new column", r.Row)
 	}
 }
+
+func TestOnMySQLNowTakesTheUnitOfTheRows(t *testing.T) {
+	w := mysqlWorld(t, "CREATE TABLE tasks (id int PRIMARY KEY, done_at bigint unsigned)",
+		tidewire.Entity{Name: "task", From: "tasks", Write: "TRUE"})
+	add := w.declare(tidewire.Write{Entity: "task", Insert: object{"id": "$id", "done_at": "$now"}})
+	w.wantVerdict("bob", add, object{"id": 2}, "INPUT_INVALID")
+	w.exec("INSERT INTO tasks VALUES (1, 1798159633)")
+	w.wantVerdict("bob", add, object{"id": 2}, "ok")
+	w.want("SELECT length(done_at) FROM tasks WHERE id = 2", "10")
+}
