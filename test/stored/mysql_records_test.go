@@ -19,12 +19,12 @@ type rowIdentity struct {
 	Marks      struct{ Created, Audience, Pattern string }
 }
 
-// The archive has _tidewire_generations and _tidewire_secret. Project 1 lives, project 2 is deleted,
-// and the key of project 3 has gone to a new row of Eve's.
+// The archive has _tidewire_generations and _tidewire_secret. Project 1 lives, project 2 is
+// deleted, and the key of project 3 has gone to a new row of Eve's.
 func TestMySQLRecordsOfDocumentsOpen(t *testing.T) {
 	db := app.NewDatabase(t, app.MySQL)
 	dir := fixture(t, "7e7a8754/mysql-document-records", writeMySQLRecords)
-	// The store has copies of the records and of the secret, which must not stand in for the tables.
+	// The archive has no store of streams, whose copy of the secret could stand in for the table.
 	d := mysqlDeployment(t, db, t.TempDir())
 	d.exec(player.ReadText(t, filepath.Join(dir, "dump.sql")))
 	d.exec("INSERT INTO projects (id, name) VALUES (2, 'Other'); INSERT INTO members VALUES (2, 'eve')")
