@@ -230,6 +230,8 @@ type RowGuard struct {
 	// then not compared after an undo, and a deletion and an insert in one PostgreSQL transaction
 	// count as an update.
 	NeverReused bool
+	// Accept lists the codes of findings that are intended for this pattern: see [Node.Run].
+	Accept []string
 }
 
 // RowSecurity says which PostgreSQL role and settings stand for an actor, for entities with

@@ -39,8 +39,8 @@ type Entity struct {
 	// means none.
 	Writable []string
 	// Write decides which rows a declared write may change, beside Visible and Policy. All of them
-	// hold for the row as it was and as it becomes. Empty means all, which is allowed for
-	// updates and deletes only if every branch of Visible tests the user.
+	// hold for the row as it was and as it becomes. An update or a delete needs it, unless Visible
+	// demands COLUMN = $actor.id. "TRUE" lets users change every row that they see.
 	Write string
 	// Insert, Update and Delete replace Write for one operation. Insert also replaces Visible, so
 	// that an actor can create a row before being allowed to see it. Subqueries in all of these see
@@ -77,6 +77,8 @@ type Entity struct {
 	// PostgreSQL policies. The node otherwise refuses to run. The entity also keeps its rows in a
 	// query that reads an entity with RowSecurity.
 	Unfiltered bool
+	// Accept lists the codes of findings that are intended here: see [Node.Run].
+	Accept []string
 }
 
 func (e Entity) toNode() node.Entity {
@@ -101,6 +103,7 @@ func (e Entity) toNode() node.Entity {
 		EvaluatePolicies: e.EvaluatePolicies,
 		ImportedPolicies: e.ImportedPolicies,
 		Unfiltered:       e.Unfiltered,
+		Accept:           e.Accept,
 	}
 }
 
@@ -153,6 +156,8 @@ type Rule struct {
 	// and the tables of its own subqueries.
 	Args  []string
 	Where string
+	// Accept lists the codes of findings that are intended here: see [Node.Run].
+	Accept []string
 }
 
 // A Set is a named SELECT of one column, which conditions test with "column IN SET name".
@@ -165,6 +170,8 @@ type Set struct {
 	Entities []string
 	// Unfiltered makes the set read whole tables, as a subquery does. Otherwise entities apply.
 	Unfiltered bool
+	// Accept lists the codes of findings that are intended here: see [Node.Run].
+	Accept []string
 }
 
 // A Query declares a live query, whose rows follow the database. Its fields are the keys of a query
@@ -246,6 +253,9 @@ type Query struct {
 	// RowSecurity runs SQL under the PostgreSQL role and the settings of the actor, so it may read
 	// views and call functions.
 	RowSecurity bool
+
+	// Accept lists the codes of findings that are intended here: see [Node.Run].
+	Accept []string
 }
 
 func (q Query) toNode() node.Query {
@@ -254,6 +264,7 @@ func (q Query) toNode() node.Query {
 		Entity:       q.Entity,
 		Policy:       q.Policy.toNode(),
 		PolicyClaims: q.PolicyClaims,
+		Accept:       q.Accept,
 		Definition: query.Definition{
 			Name:        q.Name,
 			From:        q.From,
@@ -390,6 +401,8 @@ type Mutation struct {
 	// Webhooks may have [WebhookCommitted], which stores an event in the mutation's transaction for
 	// [Options.Webhook]. That transaction must be one of the node's database.
 	Webhooks []WebhookType
+	// Accept lists the codes of findings that are intended here: see [Node.Run].
+	Accept []string
 }
 
 func (m Mutation) toNode() node.Mutation {
@@ -402,6 +415,7 @@ func (m Mutation) toNode() node.Mutation {
 		Require:  m.Require,
 		Claims:   m.Claims,
 		Webhooks: m.Webhooks,
+		Accept:   m.Accept,
 	}
 	for _, input := range m.Input {
 		converted.Input = append(converted.Input, node.Input(input))

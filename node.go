@@ -28,6 +28,11 @@ func New(opts Options) (*Node, error) {
 
 // Run serves until ctx ends, then drains (see [Options.DrainWindow]) and returns when everything
 // has stopped. It must be called once.
+//
+// Run refuses the same declarations as the tidewire binary: those that lack a rule, and those whose
+// rule is known to leak. Its error names the words to write, with the keys of tidewire.yaml for the
+// fields. Other findings are logged. Clients are rejected until the database has answered these
+// checks. A declaration that is made later is checked at once, and returns that error itself.
 func (n *Node) Run(ctx context.Context) error { return n.inner.Run(ctx) }
 
 // ServeHTTP serves all paths of the node. Others answer NOT_FOUND.
@@ -47,7 +52,7 @@ func (n *Node) Entity(e Entity) error { return n.inner.Entity(e.toNode()) }
 func (n *Node) Query(q Query) error { return n.inner.Query(q.toNode()) }
 
 // Mutation declares a write that clients may ask for. To update or delete rows of an entity, it
-// needs a write rule there, unless every branch of the entity's Visible tests the user.
+// needs a write rule there: see [Entity.Write].
 func (n *Node) Mutation(m Mutation) error { return n.inner.Mutation(m.toNode()) }
 
 // Channel declares the channels that match a pattern: segments joined by dots, where {name} or *
@@ -68,8 +73,7 @@ func (n *Node) DurableStream(pattern string, opts DurableStreamOptions) error {
 // [Node.Run] fails if the tables do not fit.
 //
 // Each pattern needs a table of its own, and each placeholder must be in the row's key or in
-// Columns. Otherwise different names lead to one document: the node logs an error and reports a
-// finding, and a user must pass the guards of all patterns over the table.
+// Columns. Otherwise different names would lead to one document, and the node does not run.
 func (n *Node) Document(pattern string, opts DocumentOptions) error {
 	return n.inner.Document(pattern, opts.toNode())
 }
@@ -82,7 +86,7 @@ func (n *Node) Object(pattern string, opts ObjectOptions) error {
 // Redeclare replaces the node's channels, durable streams, documents, rules, entities, queries,
 // mutations and Options.Webhooks by those of another node, which has the same database, has never
 // run and must not be used afterwards. Declare nothing more on this node either: call Redeclare
-// again.
+// again. Declarations that [Node.Run] would refuse return its error, and change nothing.
 //
 // Connections stay open. Every subscription is authorized again, as by [Node.Reauthorize]. The
 // results of a query are read again, unless unchanged, which may be nil, reports that its
@@ -139,7 +143,8 @@ func (n *Node) Mutate(
 // missing record gives false, like a hidden one.
 //
 // An update counts as allowed if one that changes no value would be. Can does not ask the guards of
-// queries and mutations, and the answer may be outdated when it arrives.
+// queries and mutations, and the answer may be outdated when it arrives. Without a write rule, only
+// the user whom Visible demands by COLUMN = $actor.id may update or delete.
 func (n *Node) Can(
 	ctx context.Context, actor Actor, operation Operation, entity string, id any,
 ) (bool, error) {

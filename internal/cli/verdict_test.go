@@ -16,6 +16,13 @@ const verdictSchema = `CREATE TABLE workspaces (id integer PRIMARY KEY);
 	CREATE TABLE members (id integer PRIMARY KEY, workspace_id integer REFERENCES workspaces, user_id text);
 	CREATE TABLE boards (id integer PRIMARY KEY, workspace_id integer REFERENCES workspaces, parent_id integer, owner text, shared boolean, pinned boolean, api_key text);
 	CREATE TABLE notes (id integer PRIMARY KEY, parent_id integer);
+	CREATE TABLE users (id integer PRIMARY KEY, email text);
+	CREATE TABLE teams (id integer PRIMARY KEY);
+	CREATE TABLE seats (id integer PRIMARY KEY, team_id integer REFERENCES teams, user_id integer REFERENCES users);
+	CREATE TABLE tasks (id integer PRIMARY KEY, team_id integer REFERENCES teams, author integer REFERENCES users,
+		parent_id integer REFERENCES tasks, dir_id integer REFERENCES boards, done boolean);
+	CREATE TABLE blocks (author integer, user_id integer, PRIMARY KEY (author, user_id));
+	CREATE TABLE edits (id serial PRIMARY KEY, board_id integer NOT NULL REFERENCES boards ON DELETE CASCADE, data bytea NOT NULL);
 	CREATE VIEW all_notes AS SELECT id FROM notes`
 
 // slip is a configuration that must not serve.
@@ -27,6 +34,9 @@ type slip struct {
 	line        int
 	says        []string
 	inDatabase  bool // The file alone does not reveal it.
+	// onlyInFiles means that a Go program cannot say it, or that the compiler rejects it there in
+	// other words.
+	onlyInFiles bool
 }
 
 func (m slip) declarations() string {
@@ -38,7 +48,23 @@ func (m slip) declarations() string {
   - {name: board, from: boards, ` + m.board + "}\n\n" + m.more + "\n"
 }
 
-const ownBoards = "visible: owner = $actor.id"
+const (
+	ownBoards    = "visible: owner = $actor.id"
+	sharedBoards = "visible: shared OR owner = $actor.id"
+	notBlocked   = "visible: shared AND id NOT IN (SELECT author FROM blocks WHERE user_id = $actor.id)"
+	deleteBoard  = "mutations: [{name: m, entity: board, delete: true, guard: "
+	isVerified   = "actor.claims.email_verified == true"
+	ofBoard      = "guard: authenticated, updates: edits, row: {entity: board, never_reused: true}"
+	noWriteRule  = "it has no write rule"
+)
+
+// also continues [slip.board] with another entity, on the next line.
+func also(entity string) string { return "}\n  - {name: " + entity }
+
+var (
+	seats    = also("seat, from: seats, visible: team_id IN (SELECT team_id FROM seats WHERE user_id = $actor.id)")
+	ownTasks = also("task, from: tasks, visible: author = $actor.id, writable: [parent_id, dir_id]")
+)
 
 var slips = []slip{
 	{name: "entity without a rule", line: 3, says: []string{"every row of boards", `visible: "TRUE"`}},
@@ -78,7 +104,7 @@ var slips = []slip{
 		more: "queries: [{name: q, entity: board, where: parent_id = $p, input: [{name: p, optional: true}], guard: authenticated}]",
 	},
 	{
-		name: "ambiguous include", board: ownBoards + `}` + "\n" + `  - {name: note, from: notes, visible: "TRUE"`, line: 6, says: []string{"declare the foreign key"}, inDatabase: true,
+		name: "ambiguous include", board: ownBoards + `}` + "\n" + `  - {name: note, from: notes, visible: "TRUE"`, line: 6, says: []string{"declare the foreign key"}, inDatabase: true, onlyInFiles: true,
 		more: "queries: [{name: q, entity: board, guard: authenticated, include: {n: {one: note, by: parent_id}}}]",
 	},
 	{
@@ -99,7 +125,7 @@ var slips = []slip{
 		more: "mutations: [{name: m, sql: DELETE FROM boards WHERE id = $id, require: $b IN WRITABLE board, guard: authenticated}]",
 	},
 	{
-		name: "probe of a hidden column", board: ownBoards + ", hide: [parent_id]", line: 5, says: []string{"HIDDEN_DATA_LEAK"},
+		name: "probe of a hidden column", board: ownBoards + ", hide: [parent_id]", line: 5, says: []string{"HIDDEN_DATA_LEAK"}, onlyInFiles: true,
 		more: "queries: [{name: q, entity: board, where: parent_id > $n, guard: authenticated}]",
 	},
 	{
@@ -111,9 +137,93 @@ var slips = []slip{
 		more: "sets: [{name: bans, sql: SELECT workspace_id FROM boards}]\n" +
 			"queries: [{name: q, entity: workspace, visible: id NOT IN SET bans, guard: authenticated}]",
 	},
-	{name: "unknown entity", board: "visible: workspace_id IN VISIBLE team", line: 3, says: []string{`there is no entity "team"`}},
-	{name: "unknown parameter", board: "visible: owner = $user.id", line: 3, says: []string{"$user.id", "$actor.id"}},
-	{name: "unknown code", board: ownBoards + ", accept: RULE_WITHOUT_PARENS", line: 3, says: []string{"want one of RULE_WITHOUT_PARENTHESES"}},
+	{name: "unknown entity", board: "visible: workspace_id IN VISIBLE team", line: 3, says: []string{`there is no entity "team"`}, onlyInFiles: true},
+	{name: "unknown parameter", board: "visible: owner = $user.id", line: 3, says: []string{"$user.id", "$actor.id"}, onlyInFiles: true},
+	{name: "missing rule cannot be accepted", board: "accept: RULE_MISSING", line: 3, says: []string{"every row of boards"}},
+	{
+		name: "delete by a colleague", board: "visible: workspace_id = $actor.org AND (shared OR owner = $actor.id)", line: 3, says: []string{noWriteRule},
+		more: deleteBoard + "authenticated}]",
+	},
+	{
+		name: "profile of a teammate", line: 5, says: []string{noWriteRule},
+		board: ownBoards + seats + also(`user, from: users, visible: id IN (SELECT user_id FROM VISIBLE seat), writable: [email]`),
+		more:  "mutations: [{name: saveProfile, entity: user, update: {email: $email}, guard: authenticated}]",
+	},
+	{
+		name: "membership of a teammate", line: 4, says: []string{noWriteRule},
+		board: ownBoards + also("member, from: members, visible: workspace_id IN VISIBLE workspace"),
+		more:  "mutations: [{name: leave, entity: member, delete: true, guard: authenticated}]",
+	},
+	{name: "guard in place of a write rule", board: sharedBoards, line: 3, says: []string{noWriteRule}, more: deleteBoard + isVerified + "}]"},
+	{
+		name: "require in place of a write rule", board: sharedBoards, line: 3, says: []string{noWriteRule},
+		more: deleteBoard + "authenticated, require: $actor.plan = 'pro'}]",
+	},
+	{
+		name: "team as the user", board: ownBoards + also("task, from: tasks, visible: team_id = $actor.id"), line: 4, inDatabase: true,
+		says: []string{"RULE_WRONG_TABLE", "tasks.team_id", "such as author"},
+	},
+	{
+		name: "task as the user", board: ownBoards + also("task, from: tasks, visible: id = $actor.id"), line: 4, inDatabase: true,
+		says: []string{"RULE_WRONG_TABLE", "such as author"},
+	},
+	{
+		name: "membership as the user", line: 4, inDatabase: true, says: []string{"RULE_WRONG_TABLE", "such as user_id"},
+		board: ownBoards + also("task, from: tasks, visible: team_id IN (SELECT team_id FROM seats WHERE id = $actor.id)"),
+	},
+	{
+		name: "membership behind a guard without a role", line: 6, says: []string{"ACCESS_ESCALATION"},
+		board:       ownBoards + also("member, from: members, visible: user_id = $actor.id, writable: [workspace_id]"),
+		more:        "mutations: [{name: m, entity: member, insert: {user_id: $actor.id, workspace_id: $w}, guard: " + isVerified + "}]",
+		onlyInFiles: true,
+	},
+	{
+		name: "reference to the same table", board: ownBoards + ownTasks, line: 6, inDatabase: true,
+		says: []string{"REFERENCE_UNCHECKED", `"parent_id" IN VISIBLE task`},
+		more: "mutations: [{name: m, entity: task, update: {parent_id: $p}, guard: authenticated}]",
+	},
+	{
+		name: "reference of another name", board: ownBoards + ownTasks, line: 6, inDatabase: true,
+		says: []string{"REFERENCE_UNCHECKED", `"dir_id" IN VISIBLE board`},
+		more: "mutations: [{name: m, entity: task, update: {dir_id: $d}, guard: authenticated}]",
+	},
+	{
+		name: "lifting a block against oneself", line: 6, says: []string{"ACCESS_ESCALATION", "delete from blocks"},
+		board: notBlocked + also("block, from: blocks, visible: user_id = $actor.id"),
+		more:  "mutations: [{name: unblock, entity: block, delete: true, guard: authenticated}]",
+	},
+	{name: "table of a parent", board: "visible: workspace_id IN (SELECT id FROM workspaces)", line: 3, says: []string{"SUBQUERY_UNFILTERED"}},
+	{
+		name: "value that the rule forbids", board: ownBoards + " AND NOT pinned", line: 5, says: []string{"WRITE_ALWAYS_FORBIDDEN", "may_hide"},
+		more: "mutations: [{name: m, entity: board, update: {pinned: true}, guard: authenticated}]",
+	},
+	{
+		name: "expression as a value", board: ownBoards, line: 5, says: []string{"EXPRESSION_AS_TEXT"},
+		more: "mutations: [{name: m, entity: board, update: {api_key: now()}, guard: authenticated}]",
+	},
+	{
+		name: "probe of hidden rows", board: ownBoards, line: 5, says: []string{"HIDDEN_DATA_LEAK"},
+		more: "queries: [{name: q, entity: workspace, where: EXISTS (SELECT 1 FROM boards WHERE owner LIKE $p), guard: authenticated}]",
+	},
+	{
+		name: "response of a second entity", line: 4, says: []string{"HIDDEN_DATA_RETURNED"}, onlyInFiles: true,
+		board: ownBoards + ", hide: [parent_id]" + also("pin, from: boards, "+ownBoards),
+		more:  "mutations: [{name: m, entity: pin, update: {pinned: true}, guard: authenticated}]",
+	},
+	{
+		name: "response with more than the queries", line: 6, says: []string{"WRITE_WIDER_THAN_QUERIES"},
+		board: ownBoards + also("pin, from: boards, "+ownBoards),
+		more: "mutations: [{name: m, entity: pin, update: {pinned: true}, guard: authenticated}]\n" +
+			"queries: [{name: q, entity: board, guard: " + isVerified + "}]",
+	},
+	{
+		name: "entity over the edits", board: ownBoards + also(`edit, from: edits, visible: "TRUE"`), line: 6, inDatabase: true,
+		says: []string{"DOCUMENT_EXPOSED"}, more: "documents: [{pattern: 'b.{id}', " + ofBoard + "}]",
+	},
+	{
+		name: "two documents in one table", board: ownBoards, line: 5, says: []string{"DOCUMENT_SHARED"},
+		more: "documents: [{pattern: 'a.{id}', " + ofBoard + "}, {pattern: 'b.{id}', " + ofBoard + "}]",
+	},
 }
 
 // refusalOf returns the error with which a server ends, or nil as soon as it announces its address.
@@ -156,9 +266,12 @@ func TestEveryCommandRefusesTheSameMistakes(t *testing.T) {
 func TestAcceptLetsOneDeclarationRun(t *testing.T) {
 	t.Parallel()
 	base := newWriteBed(t, "sqlite", verdictSchema).config
-	meant := slip{board: "visible: id IN VISIBLE workspace AND shared OR pinned, accept: [RULE_WRONG_TABLE, RULE_WITHOUT_PARENTHESES]"}
+	meant := slip{board: "visible: id IN VISIBLE workspace AND shared OR pinned, accept: [RULE_WRONG_TABLE, RULE_WITHOUT_PARENTHESES, WHERE_UNBOUNDED]"}
 	serve(t, base+meant.declarations(), nil)
 	wantNotInText(t, mustRun(t, "doctor", "-c", writeConfig(t, base+meant.declarations())), "RULE_W")
+	if err := runProgram(t, base+meant.declarations()); err != nil {
+		t.Errorf("a Go program: %v", err)
+	}
 
 	meant.more = "rules: [{name: other, where: $actor.id = 'a' AND 1 = 1 OR 2 = 2}]"
 	_, _, err := tw(t, nil, "check", "-c", writeConfig(t, base+meant.declarations()))

@@ -199,7 +199,6 @@ func (e *Engine) compile(ctx context.Context, tp *template) (*plan, error) {
 		if literal := p.q.ClockLiteral; literal != "" && !tp.unreported {
 			e.log.Warn("a query depends on the clock but declares no every; assuming every: 1m", "query", tp.def.Name, "literal", literal)
 		}
-		e.denyLists.warn(e.log, p.q)
 		e.reportUnlisted(p.q)
 		return p, nil
 	case errors.Is(err, feed.ErrNoTable), errors.Is(err, feed.ErrTableUnfit), errors.Is(err, query.ErrDefinition):

@@ -36,6 +36,7 @@ type Entity struct {
 	EvaluatePolicies       bool
 	ImportedPolicies       string
 	Unfiltered             bool
+	Accept                 []string
 }
 
 // expectation says what the entity needs of a table on which row-level security is not enabled.

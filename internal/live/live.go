@@ -183,7 +183,6 @@ type Engine struct {
 	evaluator feed.Evaluator // nil if the database is none
 	policies  *secure.Watcher
 	declared  *declarations
-	denyLists denyListWarnings
 
 	mu      sync.Mutex // guards below; never held during a wait
 	tables  map[row.Name]*table

@@ -17,11 +17,15 @@ type Operation = write.Operation
 // missing record gives false, like a hidden one.
 //
 // An update counts as allowed if one that changes no value would be. Can does not ask the guards of
-// queries and mutations, and the answer may be outdated when it arrives.
+// queries and mutations, and the answer may be outdated when it arrives. Without a write rule, only
+// the user whom Visible demands by COLUMN = $actor.id may update or delete.
 func (n *Node) Can(ctx context.Context, actor Actor, operation Operation, entity string, id any) (bool, error) {
 	key, err := json.Marshal(id)
 	if err != nil {
 		return false, wire.Errorf(wire.CodeInputInvalid, "the id of entity %q: %v", entity, err)
+	}
+	if err := n.requireVerdict(ctx); err != nil {
+		return false, err
 	}
 	return n.writes.Can(ctx, actorjson.New(actor.ID, actor.Claims), operation, entity, key)
 }

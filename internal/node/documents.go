@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/budget"
 	"github.com/tidewire/tidewire/internal/hub"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
@@ -31,13 +32,10 @@ const WebhookChanged = webhooks.Changed
 // [Node.Run] fails if the tables do not fit.
 //
 // Each pattern needs a table of its own, and each placeholder must be in the row's key or in
-// Columns. Otherwise different names lead to one document: the node logs an error and reports a
-// finding, and a user must pass the guards of all patterns over the table.
+// Columns. Otherwise different names would lead to one document, and the node does not run.
 func (n *Node) Document(pattern string, opts DocumentOptions) error {
-	if err := n.requireRowRules(pattern, opts.Guard, opts.Row); err != nil {
-		return err
-	}
-	return n.documents.Declare(pattern, documents.Options(opts))
+	g := declared.GuardedPattern{Pattern: pattern, Updates: opts.Updates, Columns: opts.Columns}
+	return n.declarePattern(g, opts.Guard, opts.Row, func() error { return n.documents.Declare(pattern, documents.Options(opts)) })
 }
 
 func (n *Node) initDocuments() {

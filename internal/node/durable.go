@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/node/durable"
 )
 
@@ -22,10 +23,8 @@ type DurableStreamOptions struct {
 // DurableStream declares the streams whose names match a pattern, as [Node.Channel] does channels.
 // They are served under /v1/durable-streams/ by the Durable Streams protocol.
 func (n *Node) DurableStream(pattern string, opts DurableStreamOptions) error {
-	if err := n.requireRowRules(pattern, opts.Guard, opts.Row); err != nil {
-		return err
-	}
-	return n.durable.Declare(pattern, durable.Options(opts))
+	g := declared.GuardedPattern{Pattern: pattern}
+	return n.declarePattern(g, opts.Guard, opts.Row, func() error { return n.durable.Declare(pattern, durable.Options(opts)) })
 }
 
 func (n *Node) initDurableStreams() {

@@ -82,6 +82,9 @@ func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
 	if n.draining.Load() || !n.running.Load() {
 		err = &wire.Error{Code: wire.CodeDraining, Message: "the node does not accept clients", Retry: wire.RetryLater}
 	}
+	if err == nil && !n.docket.isApproved.Load() {
+		err = errUnjudged
+	}
 	if err == nil {
 		err = n.probe(r.Context())
 	}

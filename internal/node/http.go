@@ -38,7 +38,7 @@ func (n *Node) initRoutes() {
 		ofChannels.Routes(), n.objectRoutes(), n.durable.Routes(), n.writes.Routes(), n.documents.Routes(n.problems),
 	)
 	// Operators and revocations reach a node in any state.
-	n.routes = slices.Concat(n.routes, n.admin.Routes(), n.actorRoutes(), n.refusedWhileDown(ofApplication))
+	n.routes = slices.Concat(n.routes, n.admin.Routes(), n.actorRoutes(), n.refusedWhileDown(n.afterVerdict(ofApplication)))
 	byPath := map[string][]rest.Route{}
 	for _, r := range n.routes {
 		byPath[r.Path] = append(byPath[r.Path], r)

@@ -28,6 +28,9 @@ func (n *Node) Mutate(ctx context.Context, actor Actor, name string, input any, 
 	if err != nil {
 		return mutation.Answer{}, wire.Errorf(wire.CodeInputInvalid, "the input of %s: %v", name, err)
 	}
+	if err := n.requireVerdict(ctx); err != nil {
+		return mutation.Answer{}, err
+	}
 	user := actorjson.New(actor.ID, actor.Claims)
 	return n.writes.RunAs(ctx, user, name, cmp.Or(o.Key, rand.Text()), raw)
 }

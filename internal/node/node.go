@@ -18,10 +18,12 @@ import (
 	"github.com/tidewire/tidewire/internal/hub/barrier"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/node/accesslint"
 	"github.com/tidewire/tidewire/internal/node/admin"
 	"github.com/tidewire/tidewire/internal/node/channels"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/internal/node/cluster"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/durable"
 	"github.com/tidewire/tidewire/internal/node/endpoints"
@@ -34,7 +36,6 @@ import (
 	"github.com/tidewire/tidewire/internal/node/protocol/native"
 	"github.com/tidewire/tidewire/internal/node/protocol/sse"
 	"github.com/tidewire/tidewire/internal/node/queries"
-	"github.com/tidewire/tidewire/internal/node/reach"
 	"github.com/tidewire/tidewire/internal/node/requests"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
@@ -94,7 +95,7 @@ type Node struct {
 	orders   controlLog       // zero if the node is alone
 	ordered  sync.WaitGroup   // what other nodes have ordered and takes time
 	accepts  *budget.Accepts
-	awaited  awaitedEntities
+	docket   docket
 
 	committed *committed.Service
 	documents *documents.Service
@@ -129,6 +130,7 @@ func New(opts Options) (*Node, error) {
 	}
 	n := &Node{opts: opts, log: opts.Logger.With("node", opts.Name)}
 	n.failures = ratelog.Failures(n.log)
+	n.initDocket()
 	n.initCounters()
 	n.logRejections()
 	n.accepts = budget.NewAccepts(float64(opts.Limits.AcceptsPerSecond), float64(opts.Limits.AcceptBurst))
@@ -278,6 +280,7 @@ func (n *Node) initWrites() {
 	}
 	if n.queries != nil {
 		c.Database, c.Entity, c.Catalog = o.Database, n.queries.EntityOf, n.queries.Catalog
+		c.MayChange = func(e Entity, o Operation) bool { return accesslint.MayChange(declared.OfEntity(e), o) }
 	}
 	n.writes = mutations.New(c)
 }
@@ -331,7 +334,7 @@ func (n *Node) initClients() {
 }
 
 // Run serves until ctx ends, then drains (see [Options.DrainWindow]) and returns when everything
-// has stopped. It must be called once.
+// has stopped. It must be called once. It fails at once if package verdict refuses a declaration.
 func (n *Node) Run(ctx context.Context) error {
 	if !n.running.CompareAndSwap(false, true) {
 		return errors.New("tidewire: Run called twice")
@@ -341,6 +344,9 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	defer n.objects.Stop()
 	defer n.fallback.Stop()
+	if err := n.requireVerdict(ctx); isRefusal(err) {
+		return err
+	}
 	hubCtx, stopHub := context.WithCancel(context.Background())
 	defer stopHub()
 	hubDone := make(chan error, 1)
@@ -362,7 +368,7 @@ func (n *Node) Run(ctx context.Context) error {
 		work.Go(func() { n.cluster.Run(workCtx) })
 		work.Go(func() { n.orders.watchOutages(workCtx, n.reconnectUnexpiring) })
 	}
-	failed := make(chan error, 4)
+	failed := make(chan error, 5)
 	run := func(f func(context.Context) error) {
 		work.Go(func() {
 			if err := f(workCtx); err != nil && workCtx.Err() == nil {
@@ -370,6 +376,7 @@ func (n *Node) Run(ctx context.Context) error {
 			}
 		})
 	}
+	run(n.awaitVerdict)
 	run(n.writes.Run)
 	if n.queries != nil {
 		run(n.queries.Run)
@@ -416,10 +423,8 @@ func (n *Node) drain() {
 // stands for a segment, or for the rest of one ("process:{id}"), and a last ** for one or more
 // segments. The first declaration that matches a channel counts.
 func (n *Node) Channel(pattern string, opts ChannelOptions) error {
-	if err := n.requireRowRules(pattern, opts.Guard, opts.Row); err != nil {
-		return err
-	}
-	return n.channels.Declare(pattern, opts)
+	g := declared.GuardedPattern{Pattern: pattern, IsTransient: opts.History == nil}
+	return n.declarePattern(g, opts.Guard, opts.Row, func() error { return n.channels.Declare(pattern, opts) })
 }
 
 // Rule declares a named condition, before the queries and mutations that use it.
@@ -427,7 +432,8 @@ func (n *Node) Rule(r Rule) error {
 	if n.queries == nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "rule %q: there is no database", r.Name)
 	}
-	return n.queries.Rule(r)
+	describe := func(all *declared.All) { all.Rules = append(all.Rules, declared.Rule(r)) }
+	return n.declare(describe, func() error { return n.queries.Rule(r) })
 }
 
 // Set declares a named set, before the queries and mutations that use it.
@@ -435,7 +441,8 @@ func (n *Node) Set(s Set) error {
 	if n.queries == nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "set %q: there is no database", s.Name)
 	}
-	return n.queries.Set(s)
+	describe := func(all *declared.All) { all.Sets = append(all.Sets, declared.Set(s)) }
+	return n.declare(describe, func() error { return n.queries.Set(s) })
 }
 
 // CompiledQuery returns a declared query as it is compiled now, for diagnostics.
@@ -451,10 +458,8 @@ func (n *Node) Entity(e Entity) error {
 	if n.queries == nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "entity %q: there is no database", e.Name)
 	}
-	if err := n.requireRulesOf(e); err != nil {
-		return err
-	}
-	if err := n.queries.Entity(e); err != nil {
+	describe := func(all *declared.All) { all.Entities = append(all.Entities, declared.OfEntity(e)) }
+	if err := n.declare(describe, func() error { return n.queries.Entity(e) }); err != nil {
 		return err
 	}
 	n.writes.Exposure.AddEntity(e.Name, e.From, e.Columns)
@@ -468,14 +473,18 @@ func (n *Node) Query(q Query) error {
 		return wire.Errorf(wire.CodeConfigInvalid, "query %q: there is no database", q.Name)
 	}
 	noteGuard(&q)
-	audience := audienceOf(q.Guard)
-	q.NeedsRules = audience.NeedsRules()
-	def := q.Definition
-	def.Entity = q.Entity
-	if err := n.requireRules(func(s reach.Scope) error { return s.Query(def, q.Policy != nil, audience) }); err != nil {
-		return err
+	q.NeedsRules = accesslint.NeedsRules(wordFor(q.Guard))
+	describe := func(all *declared.All) {
+		described := declared.OfQuery(q.Definition)
+		described.Entity = q.Entity
+		described.Guard = wordFor(q.Guard)
+		described.Accept = q.Accept
+		if q.Policy != nil {
+			described.Policy = declared.ByApp
+		}
+		all.Queries = append(all.Queries, described)
 	}
-	if err := n.queries.Declare(q); err != nil {
+	if err := n.declare(describe, func() error { return n.queries.Declare(q) }); err != nil {
 		return err
 	}
 	n.expose(q)
@@ -494,14 +503,18 @@ func (n *Node) Catalog(ctx context.Context) secure.Catalog {
 func (n *Node) Exposure() *exposure.Columns { return &n.writes.Exposure }
 
 // Mutation declares a write that clients may ask for. To update or delete rows of an entity, it
-// needs a write rule there, unless every branch of the entity's Visible tests the user.
+// needs a write rule there: see [accesslint.MissingRules].
 func (n *Node) Mutation(m Mutation) error {
-	checked := reach.Mutation{Name: m.Name, Audience: audienceOf(m.Guard), Require: m.Require, Write: m.Write}
-	if err := n.requireRules(func(s reach.Scope) error { return s.Mutation(checked) }); err != nil {
-		return err
+	describe := func(all *declared.All) {
+		described := declared.OfWrite(m.Write)
+		described.Name = m.Name
+		described.Guard = wordFor(m.Guard)
+		described.Require = m.Require
+		described.Accept = m.Accept
+		all.Mutations = append(all.Mutations, described)
 	}
 	m.GuardIsPublic = isOneOf(m.Guard, Public, access.Public)
-	return n.writes.Declare(m)
+	return n.declare(describe, func() error { return n.writes.Declare(m) })
 }
 
 // Queries lists the declared live queries: how each is kept up to date, and why.
@@ -514,10 +527,8 @@ func (n *Node) Queries() []live.QueryInfo {
 
 // Object declares the objects whose ids match a pattern, as [Node.Channel] does channels.
 func (n *Node) Object(pattern string, opts ObjectOptions) error {
-	if err := n.requireRowRules(pattern, opts.Guard, opts.Row); err != nil {
-		return err
-	}
-	return n.objects.Declare(pattern, opts)
+	g := declared.GuardedPattern{Pattern: pattern}
+	return n.declarePattern(g, opts.Guard, opts.Row, func() error { return n.objects.Declare(pattern, opts) })
 }
 
 // Objects returns the host of the node's objects, for the application's own events.

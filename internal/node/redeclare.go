@@ -19,6 +19,9 @@ func (n *Node) Redeclare(ctx context.Context, from *Node, unchanged func(query s
 	if from == n || from.running.Load() || (n.queries == nil) != (from.queries == nil) {
 		return wire.Errorf(wire.CodeConfigInvalid, "declarations come from a node that has the same database and does not run")
 	}
+	if err := from.requireVerdict(ctx); err != nil {
+		return err
+	}
 	if invalid := from.rowGuards.Verify(ctx); len(invalid) > 0 {
 		return errors.Join(invalid...)
 	}
@@ -43,7 +46,11 @@ func (n *Node) Redeclare(ctx context.Context, from *Node, unchanged func(query s
 	if err != nil {
 		return wire.Errorf(wire.CodeConfigInvalid, "a declaration of webhooks %v", err)
 	}
-	return nil
+	return n.docket.inTurn(context.WithoutCancel(ctx), func() error {
+		n.docket.all = from.docket.all
+		n.docket.refusal = nil
+		return nil
+	})
 }
 
 // ReloadResult is the outcome of reloading a configuration.

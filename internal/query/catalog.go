@@ -77,6 +77,8 @@ type Rule struct {
 	// and the tables of its own subqueries.
 	Args  []string
 	Where string
+	// Accept has the codes of the findings that do not refuse this declaration.
+	Accept []string
 }
 
 // Check checks the names and the syntax of a rule.

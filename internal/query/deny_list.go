@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -67,10 +66,6 @@ func (c *compiler) countedSources() int { return len(c.q.sources) - c.repeatedSo
 func (s *statement) ruleInDenyList(r *tableRead, src *source, rule *node) *node {
 	if s.denyList == nil || slices.Contains(s.spec.Entities, r.entity) {
 		return rule
-	}
-	if r.entity != "" && rule.op != opConst {
-		whole := cmp.Or(s.root, s.q)
-		whole.FilteredDenyLists = append(whole.FilteredDenyLists, FilteredDenyList{Set: s.spec.Name, Entity: r.entity})
 	}
 	if !r.handWritten {
 		return rule

@@ -68,7 +68,6 @@ func (c *compiler) compileDerived() (err error) {
 	q.sources = append(q.sources, inner.q.sources[1:]...)
 	q.params, q.tests, q.watches, q.audited = inner.q.params, inner.q.tests, inner.q.watches, inner.q.audited
 	q.ClockLiteral = inner.q.ClockLiteral
-	q.FilteredDenyLists = inner.q.FilteredDenyLists
 	q.Clock = inner.q.Clock
 	q.WholeAsRole = inner.q.WholeAsRole
 	q.Pins = inner.q.Pins

@@ -14,8 +14,6 @@ type Facts struct {
 	// ClockLiteral is a literal such as 'today' in a query that declares no interval, or empty. The
 	// compiled definition then has an assumed one.
 	ClockLiteral string
-	// FilteredDenyLists are those in its access rules, perhaps more than once.
-	FilteredDenyLists []FilteredDenyList
 	// Clock is nil unless an access rule of the query or of an include reads $now.
 	Clock *Clock
 	// ReadsClock means that any of its own conditions does.
@@ -50,10 +48,6 @@ type Facts struct {
 	// time alike. Only its bounds may be compared by [Bound.Implies].
 	Timeless bool
 }
-
-// FilteredDenyList is a set whose rows deny access, with an entity that hides some of them although
-// the set does not name it.
-type FilteredDenyList struct{ Set, Entity string }
 
 // origin has what it takes to compile a query again. Only the results of [CompileWith] have one.
 type origin struct {

@@ -21,6 +21,8 @@ type Set struct {
 	Entities []string
 	// Unfiltered makes the set read whole tables, as a subquery does. Otherwise entities apply.
 	Unfiltered bool
+	// Accept has the codes of the findings that do not refuse this declaration.
+	Accept []string
 }
 
 // Check checks what needs no database.

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/base/claims"
 	"github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/server/app"
 	"github.com/tidewire/tidewire/internal/server/celrules"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -118,7 +119,7 @@ func newGuards(backend *app.Authorizer) (guards, error) {
 
 // compile returns a guard. question is the type of question that "app" sends.
 func (g guards) compile(question, pattern, text string, actions []node.Action) (node.Guard, error) {
-	if strings.TrimSpace(text) == config.ByApp {
+	if strings.TrimSpace(text) == declared.ByApp {
 		return g.app.Guard(question), nil
 	}
 	return celrules.NewGuard(g.env, pattern, text, actions)
@@ -126,7 +127,7 @@ func (g guards) compile(question, pattern, text string, actions []node.Action) (
 
 // claims returns the keys of the claims that a mutation's guard reads on this server.
 func (g guards) claims(text string) []string {
-	if strings.TrimSpace(text) == config.ByApp {
+	if strings.TrimSpace(text) == declared.ByApp {
 		return []string{}
 	}
 	return celrules.GuardClaims(g.env, text)
@@ -135,10 +136,10 @@ func (g guards) claims(text string) []string {
 // hooked adds the hooks of a channel: those that it leaves to the backend, and its presence data.
 func (g guards) hooked(c config.Channel, o node.ChannelOptions) node.ChannelOptions {
 	o.Webhooks = webhookTypes(c.Webhooks)
-	if c.Publish == config.ByApp {
+	if c.Publish == declared.ByApp {
 		o.Incoming = g.app.Incoming
 	}
-	if c.State == config.ByApp {
+	if c.State == declared.ByApp {
 		o.State = g.app.State
 	}
 	o.PresenceData = presenceData(c)

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/server/config"
 )
@@ -33,7 +34,7 @@ func catalogOf(ctx context.Context, db feed.Database, cfg config.Config) query.C
 	}
 	for _, e := range cfg.Entities {
 		c.Entities[e.Name] = query.Visibility{
-			From: e.From, Visible: e.Visible, Policy: e.Policy != "", RowSecurity: e.RowSecurity, Columns: config.NoneIsNil(e.Columns), Hide: e.Hide,
+			From: e.From, Visible: e.Visible, Policy: e.Policy != "", RowSecurity: e.RowSecurity, Columns: declared.NoneIsNil(e.Columns), Hide: e.Hide,
 			Write: e.Write, Update: e.Update, UpdateCheck: e.UpdateCheck,
 		}
 	}
@@ -64,17 +65,17 @@ func ForeignKeyReader(
 }
 
 // writeRules returns the key and the condition of each write rule that an entity can have.
-func writeRules(e config.Entity) [][2]string {
+func writeRules(e declared.Entity) [][2]string {
 	return [][2]string{{"write", e.Write}, {"insert", e.Insert}, {"update", e.Update}, {"update_check", e.UpdateCheck}, {"delete", e.Delete}}
 }
 
 // ruleOf defines the query by which a write rule of an entity is checked.
-func ruleOf(e config.Entity, condition string) query.Definition {
+func ruleOf(e declared.Entity, condition string) query.Definition {
 	return query.Definition{Name: e.Name, Visible: condition, Columns: []string{}, Every: withClock}
 }
 
 // checkWriteRules compiles an entity's write rules, also those that no mutation uses yet.
-func checkWriteRules(ctx context.Context, db feed.Database, catalog query.Catalog, e config.Entity, table *row.Table) error {
+func checkWriteRules(ctx context.Context, db feed.Database, catalog query.Catalog, e declared.Entity, table *row.Table) error {
 	for _, rule := range writeRules(e) {
 		if table == nil || rule[1] == "" {
 			continue

@@ -13,6 +13,8 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/accesslint"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/internal/server/app"
@@ -39,7 +41,7 @@ type Declared struct {
 
 // DeclaredMutation is a mutation with the write that it was compiled to, if it is one.
 type DeclaredMutation struct {
-	config.Mutation
+	declared.Mutation
 	// Write is not prepared in the declarations of a [Server], unless it takes locks.
 	Write *write.Write
 	// blank makes a copy of Write that is not prepared. It is nil if Write is prepared.
@@ -85,7 +87,7 @@ func (d Declared) Rights() map[row.Name][]string {
 		switch e := d.entities[m.Entity]; {
 		case e.RowSecurity: // the client role writes; Tidewire locks the record to check its own rules
 			hasRules := e.Policy != nil || e.Visible+e.Write+e.Update+e.UpdateCheck+e.Delete != ""
-			if m.Insert == nil && (hasRules || m.Where != "" || len(m.Webhooks) > 0 || m.Conflict == config.ServerWins) {
+			if m.Insert == nil && (hasRules || m.Where != "" || len(m.Webhooks) > 0 || m.Conflict == declared.ServerWins) {
 				rights[table] = append(rights[table], "UPDATE")
 			}
 		case m.Insert != nil:
@@ -125,11 +127,18 @@ func declareAll(
 	if err != nil {
 		return d, []error{err}
 	}
+	lacksZone := false
 	refuse := func(err error, list string, i int, name string) {
 		place := fmt.Sprintf("%s[%d] %q", list, i, name)
 		if errors.Is(err, ErrUnreachable) {
 			refused = append(refused, fmt.Errorf("%s: %w", place, err))
 			return
+		}
+		if errors.Is(err, row.ErrUnknownZone) { // One setting cures all tables.
+			if lacksZone {
+				return
+			}
+			lacksZone = true
 		}
 		refused = append(refused, config.Errorf("%s: %s", place, reason(err, name)))
 	}
@@ -186,27 +195,27 @@ func declareAll(
 		}
 	}
 	for i, m := range cfg.Mutations {
-		if slices.ContainsFunc(m.PlainWrites(), func(w config.Mutation) bool {
+		if slices.ContainsFunc(m.PlainWrites(), func(w declared.Mutation) bool {
 			_, known := d.entities[w.Entity]
-			return w.Entity != "" && !known && slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == w.Entity })
+			return w.Entity != "" && !known && slices.ContainsFunc(cfg.Entities, func(e declared.Entity) bool { return e.Name == w.Entity })
 		}) {
 			continue // the entity was refused, not the mutation
 		}
-		declared := DeclaredMutation{Mutation: m}
-		err := d.declareMutation(ctx, env, tw, db, catalog, &declared, caller)
+		compiled := DeclaredMutation{Mutation: m}
+		err := d.declareMutation(ctx, env, tw, db, catalog, &compiled, caller)
 		// Only a server needs the privileges. Other commands may run under a role that only reads.
-		if err == nil && keep == nil && declared.Write != nil {
-			err = MarkOutage(db, declared.Write.CheckLocks(ctx))
+		if err == nil && keep == nil && compiled.Write != nil {
+			err = MarkOutage(db, compiled.Write.CheckLocks(ctx))
 		}
 		if err != nil {
 			refuse(err, "mutations", i, m.Name)
 			continue
 		}
-		if keep != nil || declared.Write == nil || declared.Write.Locks() != nil {
-			declared.blank = nil
+		if keep != nil || compiled.Write == nil || compiled.Write.Locks() != nil {
+			compiled.blank = nil
 		}
-		declared.Write = declared.Trial()
-		d.Mutations = append(d.Mutations, declared)
+		compiled.Write = compiled.Trial()
+		d.Mutations = append(d.Mutations, compiled)
 	}
 	d.Exposure = tw.Exposure()
 	refused = append(refused, verifyDocuments(ctx, db, cfg, d.entities)...)
@@ -219,33 +228,33 @@ func (d Declared) declareMutation(ctx context.Context, env guards, tw *node.Node
 	if err != nil {
 		return fmt.Errorf("guard: %w", err)
 	}
-	declared := node.Mutation{Name: m.Name, Aliases: m.Aliases, Guard: guard, Input: m.Inputs(), Webhooks: webhookTypes(m.Webhooks)}
+	mutation := node.Mutation{Name: m.Name, Aliases: m.Aliases, Guard: guard, Input: m.Inputs(), Webhooks: webhookTypes(m.Webhooks)}
 	require, err := requirementOf(ctx, db, catalog, m.Mutation)
 	if err != nil {
 		return err
 	}
 	if require != nil {
-		declared.Require = m.Require
+		mutation.Require = m.Require
 	}
 	if m.Call != "" {
-		declared.Run = app.Mutation{Caller: caller, Path: m.Call}
-		return tw.Mutation(declared)
+		mutation.Run = app.Mutation{Caller: caller, Path: m.Call}
+		return tw.Mutation(mutation)
 	}
 	if db == nil {
 		return nil
 	}
-	declared.Write = m.Definition()
-	if !slices.ContainsFunc(m.PlainWrites(), func(w config.Mutation) bool { return d.entities[w.Entity].Policy != nil }) {
-		declared.Claims = env.claims(m.Guard)
+	mutation.Write = m.Definition()
+	if !slices.ContainsFunc(m.PlainWrites(), func(w declared.Mutation) bool { return d.entities[w.Entity].Policy != nil }) {
+		mutation.Claims = env.claims(m.Guard)
 	}
-	if err := tw.Mutation(declared); err != nil {
+	if err := tw.Mutation(mutation); err != nil {
 		return err
 	}
-	if _, err := write.NewSteps(m.Name, *declared.Write, d.entity, db); err != nil {
+	if _, err := write.NewSteps(m.Name, *mutation.Write, d.entity, db); err != nil {
 		return err
 	}
 	m.blank = func() *write.Write {
-		w, _ := write.NewSteps(m.Name, *declared.Write, d.entity, db) // It has just succeeded.
+		w, _ := write.NewSteps(m.Name, *mutation.Write, d.entity, db) // It has just succeeded.
 		w.UseRequirement(require)
 		w.UseCatalog(fixedCatalog(catalog))
 		return w
@@ -258,12 +267,12 @@ func (d Declared) declareMutation(ctx context.Context, env guards, tw *node.Node
 	if err != nil {
 		return MarkOutage(db, err)
 	}
-	return usage.Check(m.InputRules(), declared.Write, m.Write)
+	return usage.Check(m.InputRules(), mutation.Write, m.Write)
 }
 
 // requirementOf compiles the condition of a mutation. It returns nil if there is none, or if there
 // is no database because the configuration is only checked.
-func requirementOf(ctx context.Context, db feed.Database, catalog query.Catalog, m config.Mutation) (*write.Requirement, error) {
+func requirementOf(ctx context.Context, db feed.Database, catalog query.Catalog, m declared.Mutation) (*write.Requirement, error) {
 	if m.Require == "" || db == nil {
 		return nil, nil
 	}
@@ -290,8 +299,8 @@ func reason(err error, name string) string {
 }
 
 // entityOf returns an entity without what depends on its table: its columns and its policy.
-func entityOf(e config.Entity) node.Entity {
-	entity := node.Entity{Name: e.Name, From: e.From, Visible: e.Visible, Writable: config.NoneIsNil(e.Writable), Write: e.Write, SkipDropped: len(e.Hide) > 0}
+func entityOf(e declared.Entity) node.Entity {
+	entity := node.Entity{Name: e.Name, From: e.From, Visible: e.Visible, Writable: declared.NoneIsNil(e.Writable), Write: e.Write, SkipDropped: len(e.Hide) > 0}
 	entity.Insert, entity.Update, entity.Delete = e.Insert, e.Update, e.Delete
 	entity.Strict = e.Strict != nil && *e.Strict
 	entity.NeverStrict = e.Strict != nil && !*e.Strict
@@ -304,7 +313,7 @@ func entityOf(e config.Entity) node.Entity {
 }
 
 // declareEntity declares an entity. It returns the query for all of it too.
-func declareEntity(ctx context.Context, tw *node.Node, db feed.Database, catalog query.Catalog, e config.Entity) (*query.Query, node.Entity, error) {
+func declareEntity(ctx context.Context, tw *node.Node, db feed.Database, catalog query.Catalog, e declared.Entity) (*query.Query, node.Entity, error) {
 	entity := entityOf(e)
 	table, err := tableOf(ctx, db, e.From)
 	if err != nil {
@@ -331,7 +340,7 @@ func declareEntity(ctx context.Context, tw *node.Node, db feed.Database, catalog
 }
 
 // declareQuery declares a query. whole is the query for all of its entity, or nil.
-func declareQuery(ctx context.Context, env guards, tw *node.Node, db feed.Database, catalog query.Catalog, q config.Query, whole *query.Query, policyClaims []string) (compiled, full *query.Query, err error) {
+func declareQuery(ctx context.Context, env guards, tw *node.Node, db feed.Database, catalog query.Catalog, q declared.Query, whole *query.Query, policyClaims []string) (compiled, full *query.Query, err error) {
 	guard, err := env.compile("query", q.Name, q.Guard, celrules.QueryActions)
 	if err != nil {
 		return nil, nil, fmt.Errorf("guard: %w", err)
@@ -387,7 +396,7 @@ func ambiguousInclude(q *query.Query) error {
 
 // guardInputs returns the value for [exposure.Query.GuardInputs].
 func guardInputs(guard string) []string {
-	if strings.TrimSpace(guard) == config.ByApp {
+	if strings.TrimSpace(guard) == declared.ByApp {
 		return nil
 	}
 	if read := celrules.InputsRead(guard); read != nil {
@@ -397,14 +406,14 @@ func guardInputs(guard string) []string {
 }
 
 // wholeOf defines the query for all of an entity.
-func wholeOf(e config.Entity, shown []string) query.Definition {
+func wholeOf(e declared.Entity, shown []string) query.Definition {
 	return query.Definition{Name: e.Name, Visible: e.Visible, Columns: shown, Every: withClock}
 }
 
 // definitionOf defines a query with the table and the columns of its entity. whole may be nil.
-func definitionOf(q config.Query, whole *query.Query, catalog query.Catalog) query.Definition {
+func definitionOf(q declared.Query, whole *query.Query, catalog query.Catalog) query.Definition {
 	d := q.Definition()
-	d.NeedsRules = audienceOf(q.Guard).NeedsRules()
+	d.NeedsRules = accesslint.NeedsRules(q.Guard)
 	if whole == nil {
 		return d
 	}
@@ -471,7 +480,7 @@ func declare(tw *node.Node, cfg config.Config, dev *Development, backend *app.Au
 			guard = guard.ForWrites(write || c.Publish != "")
 			write = true
 		}
-		if row == nil || audienceOf(c.Guard).NeedsRules() { // The node cannot see through the wrapper.
+		if row == nil || accesslint.NeedsRules(c.Guard) { // The node cannot see through the wrapper.
 			guard = dev.guard(guard)
 		}
 		if err := tw.Channel(c.Pattern, env.hooked(c, node.ChannelOptions{Guard: guard, Write: write, Row: row, Presence: c.Presence, Policy: node.Policy(c.Policy), History: c.History.Options(), FlushInterval: c.FlushInterval})); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/server/celrules"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -24,7 +25,7 @@ func declareDocuments(tw *node.Node, env guards, cfg config.Config) error {
 		if opts.Row == nil { // the node only checks the configuration
 			continue
 		}
-		if d.Seed == config.ByApp {
+		if d.Seed == declared.ByApp {
 			opts.Seed = env.app.Seed
 		}
 		if err := tw.Document(d.Pattern, opts); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
-	"github.com/tidewire/tidewire/internal/server/config"
+	"github.com/tidewire/tidewire/internal/node/declared"
 )
 
 var timeLikeName = regexp.MustCompile(`(_at|At|_on|[Tt]ime|[Dd]ate|[Cc]reated|[Uu]pdated)$`)
@@ -48,7 +48,7 @@ func (d Declared) MixedTimes(ctx context.Context, db feed.Database) (found []fin
 	return found
 }
 
-func writesNow(m config.Mutation, c row.Column) bool {
+func writesNow(m declared.Mutation, c row.Column) bool {
 	inserted, _ := m.Insert[c.Name].(string)
 	updated, _ := m.Update[c.Name].(string)
 	return slices.Contains(timeformat.All, inserted) || slices.Contains(timeformat.All, updated) ||

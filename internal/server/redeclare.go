@@ -9,6 +9,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/server/config"
 )
 
@@ -45,7 +46,7 @@ func (s *Server) redeclare(ctx context.Context, next config.Config, verdict Verd
 	}
 	changed := !reflect.DeepEqual(withDeclarations(now, cfg), now)
 	// A mutation that calls the backend gets its secrets when it is declared.
-	calls := slices.ContainsFunc(cfg.Mutations, func(m config.Mutation) bool { return m.Call != "" })
+	calls := slices.ContainsFunc(cfg.Mutations, func(m declared.Mutation) bool { return m.Call != "" })
 
 	var staged *node.Node
 	declared := s.Declared
@@ -90,7 +91,7 @@ func (s *Server) rehearse(ctx context.Context, cfg config.Config, verdict Verdic
 
 // stage returns a node that has only the declarations.
 func (s *Server) stage(ctx context.Context, cfg config.Config, db feed.Database) (*node.Node, Declared, error) {
-	opts := node.Options{Database: db, SubquerySchema: dburl.Schema(string(cfg.Database)), Logger: s.Log}
+	opts := node.Options{Database: db, SubquerySchema: dburl.Schema(string(cfg.Database)), Logger: s.Log, Judged: true}
 	opts.RowSecurity = node.RowSecurity(cfg.Postgres.RowSecurity)
 	s.useWebhooks(&opts, cfg)
 	tw, err := node.New(opts)
@@ -114,7 +115,7 @@ func unchangedQueries(now, next config.Config) func(string) bool {
 		return nil
 	}
 	return func(name string) bool {
-		named := func(q config.Query) bool { return q.Name == name }
+		named := func(q declared.Query) bool { return q.Name == name }
 		before, after := now.Queries[slices.IndexFunc(now.Queries, named)], next.Queries[slices.IndexFunc(next.Queries, named)]
 		after.Guard = before.Guard
 		return reflect.DeepEqual(before, after)

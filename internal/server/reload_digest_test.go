@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/server/config"
 )
 
@@ -25,7 +26,7 @@ func TestDigestCoversWhatNodesShare(t *testing.T) {
 		"rotated key": {func(c *config.Config) { c.BackendKeys[0].Key = "key-fedcba9876543210" }, true},
 		"app secret":  {func(c *config.Config) { c.App.Secret = "secret-0123456789" }, true},
 		"anonymous":   {func(c *config.Config) { c.Auth.Anonymous = true }, true},
-		"query":       {func(c *config.Config) { c.Queries = []config.Query{{Name: "q"}} }, true},
+		"query":       {func(c *config.Config) { c.Queries = []declared.Query{{Name: "q"}} }, true},
 		"name":        {func(c *config.Config) { c.Name = "b" }, false},
 		"address":     {func(c *config.Config) { c.Cluster.Address = "http://b" }, false},
 		"database":    {func(c *config.Config) { c.Database = "postgres://user:password@db/app" }, false},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/node/rowguard"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/wire"
@@ -13,7 +14,7 @@ import (
 
 // rowGuardOf returns the guard and the row guard of a pattern. A node without a database only
 // checks the configuration. It cannot declare a row guard, so it gets a pattern that is closed.
-func rowGuardOf(tw *node.Node, guard node.Guard, row config.RowGuard) (node.Guard, *node.RowGuard) {
+func rowGuardOf(tw *node.Node, guard node.Guard, row declared.RowGuard) (node.Guard, *node.RowGuard) {
 	if row.Options() != nil && tw.RowGuards() == nil {
 		return nil, nil
 	}
@@ -42,7 +43,7 @@ func verifyRowGuards(ctx context.Context, tw *node.Node, cfg config.Config, decl
 
 // WhyRowGuardIsClosed returns an error if the present row-level security lets a valid row guard
 // admit nobody. The node has a database.
-func WhyRowGuardIsClosed(ctx context.Context, tw *node.Node, pattern string, row config.RowGuard) error {
+func WhyRowGuardIsClosed(ctx context.Context, tw *node.Node, pattern string, row declared.RowGuard) error {
 	rule, err := rowguard.NewRule("pattern", pattern, row.Options())
 	if err != nil { // it was refused with the declarations
 		return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/live"
 	"github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/internal/write"
@@ -22,8 +23,8 @@ import (
 // has compiled, which have the policies and the granted columns. A node whose declarations a reload
 // takes over must not compile them.
 func (d *Declared) applyRowSecurity(ctx context.Context, tw *node.Node, cfg config.Config) (refused []error) {
-	securedEntity := slices.ContainsFunc(cfg.Entities, func(e config.Entity) bool { return e.RowSecurity })
-	if !securedEntity && !slices.ContainsFunc(cfg.Queries, func(q config.Query) bool { return q.RowSecurity }) {
+	securedEntity := slices.ContainsFunc(cfg.Entities, func(e declared.Entity) bool { return e.RowSecurity })
+	if !securedEntity && !slices.ContainsFunc(cfg.Queries, func(q declared.Query) bool { return q.RowSecurity }) {
 		return nil
 	}
 	for i, declared := range d.Plans {
@@ -63,7 +64,7 @@ func (d Declared) Served(ctx context.Context, tw *node.Node, cfg config.Config) 
 // fail, or the [rlsplan.MissingGrant] that it may have to wait for. The node is running, or is the
 // one of [DeclareAll], so it has planned the policies already.
 func (d Declared) BlockedWrites(ctx context.Context, tw *node.Node, db feed.Database, cfg config.Config) (map[string]error, error) {
-	secured := func(e config.Entity) bool { return e.RowSecurity || e.ImportedPolicies != "" }
+	secured := func(e declared.Entity) bool { return e.RowSecurity || e.ImportedPolicies != "" }
 	if !sqldialect.Of(db.Engine()).RowSecurity || !slices.ContainsFunc(cfg.Entities, secured) {
 		return nil, nil
 	}
@@ -106,7 +107,7 @@ func (columns HiddenByPolicy) Error() string {
 
 // whyUndecidable returns an error if the present row-level security keeps the require of a mutation
 // from being decided.
-func whyUndecidable(ctx context.Context, tw *node.Node, db feed.Database, m config.Mutation) error {
+func whyUndecidable(ctx context.Context, tw *node.Node, db feed.Database, m declared.Mutation) error {
 	if m.Require == "" {
 		return nil
 	}
@@ -132,9 +133,9 @@ func entitiesLackingRole(tw *node.Node) map[string]bool {
 }
 
 // missingGrant returns the grant that a prepared write of entities may have to wait for, or nil.
-func missingGrant(ctx context.Context, lackingRole map[string]bool, w *write.Write, plain []config.Mutation) *rlsplan.MissingGrant {
+func missingGrant(ctx context.Context, lackingRole map[string]bool, w *write.Write, plain []declared.Mutation) *rlsplan.MissingGrant {
 	// Verify asks the database, which is slow for hundreds of mutations.
-	if !slices.ContainsFunc(plain, func(m config.Mutation) bool { return lackingRole[m.Entity] }) {
+	if !slices.ContainsFunc(plain, func(m declared.Mutation) bool { return lackingRole[m.Entity] }) {
 		return nil
 	}
 	missing, _ := errors.AsType[*rlsplan.MissingGrant](w.Verify(ctx))

@@ -95,6 +95,7 @@ func assembleBare(cfg config.Config, dev *Development, kept *Streams, db feed.Da
 	s := &Server{cfg: cfg, Log: logger, streams: kept, reloads: make(chan chan<- error)}
 	opts := cfg.NodeOptions()
 	opts.Logger = logger
+	opts.Judged = true
 	opts.Streams, opts.Cluster = kept.channels, kept.Cluster
 	host, err := object.NewHost(object.Options{Log: kept.objects, EventTimeout: cfg.Timing.ObjectEvent})
 	if err != nil {

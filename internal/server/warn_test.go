@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/server/config"
 )
 
@@ -15,7 +16,7 @@ func TestChannelsAreMissedOnlyIfNothingElseIsDeclared(t *testing.T) {
 		"documents": {Documents: make([]config.Document, 1)},
 		"streams":   {DurableStreams: make([]config.DurableStream, 1)},
 		"endpoints": {Database: "sqlite:app.db", BackendKeys: make([]config.Key, 1)},
-		"queries":   {Queries: make([]config.Query, 1)},
+		"queries":   {Queries: make([]declared.Query, 1)},
 	} {
 		var log strings.Builder
 		(&Server{cfg: cfg, Log: slog.New(slog.NewTextHandler(&log, nil))}).Warn()

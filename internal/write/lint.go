@@ -8,9 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
-	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/internal/write/inputs"
 )
 
 var (
@@ -31,32 +29,7 @@ func (w *Write) Lint() (mistakes []string) {
 	if p == nil {
 		return nil
 	}
-	return slices.Concat(w.lintValues(p), storedExpressions(p), w.alwaysForbidden(p))
-}
-
-// storedExpressions finds declared values such as now(), which are stored as text.
-func storedExpressions(p *plan) (mistakes []string) {
-	for _, s := range p.sets {
-		if fix := inputs.ExpressionFix(strings.Trim(string(s.literal), `"`)); fix != "" {
-			name := p.table.Columns[s.column].Name
-			mistakes = append(mistakes, fmt.Sprintf("column %s gets the text %s: %s", name, s.literal, fix))
-		}
-	}
-	return mistakes
-}
-
-// alwaysForbidden finds declared values that fail the rules for the new row.
-func (w *Write) alwaysForbidden(p *plan) []string {
-	columns := w.contradicted(p, p.proposed)
-	// A rule that excludes any key, such as FALSE, is meant to forbid the write.
-	if columns == "" || p.proposed.Excludes(p.table.Key[0], row.IntValue(0), false) {
-		return nil
-	}
-	fix := "change the value or the rule"
-	if w.def.Update != nil && p.alone.visible != nil && w.contradicted(p, p.alone.visible) == columns {
-		fix = "to let an update hide its row, add may_hide: [" + columns + "]"
-	}
-	return []string{"WRITE_ALWAYS_FORBIDDEN: its value of " + columns + " fails the rules for the new row: " + fix}
+	return w.lintValues(p)
 }
 
 // countedUpsert returns an earlier step that upserts into another table, such as a like, if this

@@ -57,7 +57,7 @@ func describeApplication(ctx context.Context, cfg config.Config, s *server.Serve
 	for _, m := range s.Declared.Mutations {
 		all = append(all, devDeclaration{
 			Kind: "mutation", Name: m.Name, Guard: m.Guard, Call: m.Write == nil,
-			Inputs: mutationInputs(ctx, m), Rules: cfg.RulesOf(m.Mutation),
+			Inputs: mutationInputs(ctx, m), Rules: cfg.Declared().RulesOf(m.Mutation),
 		})
 	}
 	for _, c := range cfg.Channels {

@@ -30,6 +30,7 @@ import (
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/cli/typegen"
 	"github.com/tidewire/tidewire/internal/doctor/checks"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/adminui"
@@ -96,13 +97,13 @@ type site struct {
 	end       context.CancelFunc
 	tables    devTables
 	id        string
-	mutations []config.Mutation
+	mutations []declared.Mutation
 
 	application *devApplication // nil if nothing is declared
 }
 
 func (s *site) declares(mutation string) bool {
-	return slices.ContainsFunc(s.mutations, func(m config.Mutation) bool { return m.Name == mutation || slices.Contains(m.Aliases, mutation) })
+	return slices.ContainsFunc(s.mutations, func(m declared.Mutation) bool { return m.Name == mutation || slices.Contains(m.Aliases, mutation) })
 }
 
 // Run serves until ctx ends.

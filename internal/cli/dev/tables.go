@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/cli/scaffold"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -90,19 +91,19 @@ func (d *dev) withPreviews(ctx context.Context, cfg config.Config) (config.Confi
 }
 
 func addPreview(cfg *config.Config, e *scaffold.Entity, columns []string, prefix, guard string) {
-	if slices.ContainsFunc(cfg.Queries, func(q config.Query) bool { // such a table cannot have an entity
+	if slices.ContainsFunc(cfg.Queries, func(q declared.Query) bool { // such a table cannot have an entity
 		return strings.EqualFold(row.ParseName(e.Table.Def.Engine, q.From).String(), e.Table.String())
 	}) {
 		list := e.Queries[0]
-		cfg.Queries = append(cfg.Queries, config.Query{
+		cfg.Queries = append(cfg.Queries, declared.Query{
 			Name: prefix + list.Name, From: e.From, Columns: columns, Order: list.Order, Limit: max(list.Limit, list.Page.Size), Guard: guard,
 			Visible: "TRUE", Unfiltered: true,
 		})
 		return
 	}
-	cfg.Entities = append(cfg.Entities, config.Entity{Name: prefix + e.Name, From: e.From, Visible: "TRUE", Unfiltered: true, Columns: columns})
+	cfg.Entities = append(cfg.Entities, declared.Entity{Name: prefix + e.Name, From: e.From, Visible: "TRUE", Unfiltered: true, Columns: columns})
 	for _, d := range e.Queries {
-		q := config.Query{Name: prefix + d.Name, Entity: prefix + e.Name, Where: d.Where, Order: d.Order, Limit: d.Limit, Guard: guard}
+		q := declared.Query{Name: prefix + d.Name, Entity: prefix + e.Name, Where: d.Where, Order: d.Order, Limit: d.Limit, Guard: guard}
 		q.Page.Size = d.Page.Size
 		cfg.Queries = append(cfg.Queries, q)
 	}

@@ -24,7 +24,7 @@ type testMutation struct {
 func describeMutations(ctx context.Context, cfg config.Config, declared []server.DeclaredMutation, engine row.Engine) map[string]testMutation {
 	all := map[string]testMutation{}
 	for _, m := range declared {
-		described := testMutation{Rules: append([]string{"guard: " + m.Guard}, cfg.RulesOf(m.Mutation)...)}
+		described := testMutation{Rules: append([]string{"guard: " + m.Guard}, cfg.Declared().RulesOf(m.Mutation)...)}
 		if w := m.Trial(); w != nil && m.Entity != "" && m.Insert == nil && m.Upsert == nil && w.Prepare(ctx) == nil {
 			d := w.Describe()
 			var tests []string
@@ -32,7 +32,7 @@ func describeMutations(ctx context.Context, cfg config.Config, declared []server
 				tests = append(tests, fmt.Sprintf("%s = $%d", sqltext.Quote(column), i+1))
 				described.Keys = append(described.Keys, d.Params[i].Name)
 			}
-			table := row.ParseName(engine, cfg.EntityNamed(m.Entity).From)
+			table := row.ParseName(engine, cfg.Declared().EntityNamed(m.Entity).From)
 			described.Lookup = fmt.Sprintf("SELECT 1 FROM %s.%s WHERE %s", sqltext.Quote(table.Schema), sqltext.Quote(table.Table), strings.Join(tests, " AND "))
 		}
 		all[m.Name] = described

@@ -13,8 +13,9 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
-	"github.com/tidewire/tidewire/internal/doctor/accesslint"
 	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/node/accesslint"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -346,7 +347,7 @@ func (t *typeModel) mutationResult(m server.DeclaredMutation) string {
 
 // storedRow returns the type of an entity's row in a response. Unlike the entity's interface, it
 // never allows for pending writes, and a column that not every user can query is optional.
-func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Description) string {
+func (t *typeModel) storedRow(m declared.Mutation, entity string, w write.Description) string {
 	e := t.entities[entity]
 	members, restricted := t.fields(e.table, e.shown, nil), false
 	for n, i := range e.shown {
@@ -354,7 +355,7 @@ func (t *typeModel) storedRow(m config.Mutation, entity string, w write.Descript
 		value := w.Values[c.Name]
 		isRequiredInput := slices.ContainsFunc(w.Params, func(p write.Param) bool { return !p.Optional && isText(value, "$"+p.Name) })
 		supplied := (isRequiredInput || isText(value, "$actor.id")) && !slices.Contains(w.InsertOnly, c.Name) && w.Increments[c.Name] == nil
-		if !supplied && !slices.Contains(e.table.Key, i) && !accesslint.AlwaysReturned(t.cfg, m, entity, c.Name, e.table) {
+		if !supplied && !slices.Contains(e.table.Key, i) && !accesslint.AlwaysReturned(t.cfg.Declared(), m, entity, c.Name, e.table) {
 			typ := t.wide.widen(t.cellType(c.Type), e.table.Name, c.Name)
 			members[n] = "readonly " + t.field(c.Name, typ, true, !c.NotNull)
 			restricted = true
@@ -378,9 +379,9 @@ func (t *typeModel) returnedType(mutation string, c row.Column) string {
 }
 
 // mayOmit reports whether some responses of a mutation lack a RETURNING column.
-func (t *typeModel) mayOmit(m config.Mutation, name string) bool {
+func (t *typeModel) mayOmit(m declared.Mutation, name string) bool {
 	return slices.ContainsFunc(t.returning[m.Name], func(c sqltx.Column) bool {
-		return c.Name == name && c.Origin != "" && !c.Key && !accesslint.AlwaysReturnedBySQL(t.cfg, m, c.Table.Table, c.Origin, t.tableNamed(c.Table))
+		return c.Name == name && c.Origin != "" && !c.Key && !accesslint.AlwaysReturnedBySQL(t.cfg.Declared(), m, c.Table.Table, c.Origin, t.tableNamed(c.Table))
 	})
 }
 
@@ -396,7 +397,7 @@ func (t *typeModel) tableNamed(name row.Name) *row.Table {
 
 // offlineShape returns the shape with which a client answers a query from the rows that it has.
 // There is none if that takes more than the input, such as a claim or a default.
-func offlineShape(q *query.Query, c config.Query) (live.Shape, bool) {
+func offlineShape(q *query.Query, c declared.Query) (live.Shape, bool) {
 	if c.Entity == "" || c.Policy != "" || len(q.Watches()) > 0 || len(c.Orders) > 0 || c.Every != 0 {
 		return live.Shape{}, false
 	}

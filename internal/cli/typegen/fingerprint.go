@@ -5,9 +5,9 @@ import (
 	"encoding/hex"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/server"
-	"github.com/tidewire/tidewire/internal/server/config"
 )
 
 func fingerprintOption(text string) string {
@@ -37,7 +37,7 @@ func (t *typeModel) inputFingerprint(m server.DeclaredMutation) string {
 }
 
 // queryOptions returns the second argument of defineQuery, with its comma.
-func (t *typeModel) queryOptions(q *query.Query, c config.Query) string {
+func (t *typeModel) queryOptions(q *query.Query, c declared.Query) string {
 	rows := t.forFingerprints().rowInterface("", c.Entity, q.Table, q.Columns, q.Nested...)
 	options := []string{fingerprintOption(rows)}
 	if names := reservedInputs(q); names != nil {

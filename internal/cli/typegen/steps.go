@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/server"
-	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/internal/write/inputs"
 )
@@ -172,7 +172,7 @@ const countType = "{ readonly count: number }"
 
 // stepsResult returns the result type of a mutation with steps. A row is null if it was deleted, or
 // if the user cannot see it.
-func (t *typeModel) stepsResult(m config.Mutation, steps []write.StepDescription) string {
+func (t *typeModel) stepsResult(m declared.Mutation, steps []write.StepDescription) string {
 	var members []string
 	for _, s := range steps {
 		if s.Name == "" {

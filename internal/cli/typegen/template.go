@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 
 	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/server/config"
 )
 
 // template lets a client work out the shape that the server would send for an input.
@@ -24,7 +24,7 @@ type template struct {
 
 // templateOf returns nil for a query that only the server may answer, because a row that the user
 // sees elsewhere may be hidden in it.
-func templateOf(q *query.Query, c config.Query, hasShape bool) *template {
+func templateOf(q *query.Query, c declared.Query, hasShape bool) *template {
 	shape := live.ShapeOf(q)
 	if shape.Restricted || c.Policy != "" || c.Guard != "public" && c.Guard != "authenticated" {
 		return nil

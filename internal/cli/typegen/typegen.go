@@ -20,6 +20,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -120,7 +121,7 @@ func typescript(d *typeModel) ([]byte, error) {
 		if err := take(name, id, rows); err != nil {
 			return nil, err
 		}
-		c := d.cfg.Queries[slices.IndexFunc(d.cfg.Queries, func(c config.Query) bool { return c.Name == name })]
+		c := d.cfg.Queries[slices.IndexFunc(d.cfg.Queries, func(c declared.Query) bool { return c.Name == name })]
 		if q.Definition.Derived() {
 			q, c.Entity = withoutKey(q), "" // its rows are no records
 		}
@@ -197,8 +198,8 @@ func (t *typeModel) predictionOf(m server.DeclaredMutation, w write.Description)
 	if steps := stepsOf(m, w); steps != nil {
 		options = append(options, t.stepsOption(steps, w.Params))
 	}
-	if m.Conflict == config.ServerWins {
-		options = append(options, "conflict: "+quoted(config.ServerWins))
+	if m.Conflict == declared.ServerWins {
+		options = append(options, "conflict: "+quoted(declared.ServerWins))
 	}
 	if len(m.Aliases) > 0 {
 		options = append(options, "aliases: "+literal(m.Aliases))

@@ -46,7 +46,6 @@ type check struct {
 // list has the checks in the order of their reports.
 var list = []check{
 	{run: (*examination).access, needs: file},
-	{run: (*examination).documentNames, needs: file},
 	{run: (*examination).origins, needs: file},
 	{run: (*examination).clientWrites, needs: probe}, // It is advice for an upgrade, not for each start.
 	{run: (*examination).app, needs: probe},
@@ -56,15 +55,12 @@ var list = []check{
 	{run: (*examination).openFiles, needs: probe},
 	{run: (*examination).streams, needs: probe},
 	{run: (*examination).cluster, needs: probe},
-	{run: (*examination).wrongTables, needs: database, refuses: true},
+	{run: (*examination).accessInDatabase, needs: database, refuses: true},
 	{run: (*examination).queries, needs: database},
 	{run: (*examination).secretColumns, needs: database},
 	{run: (*examination).referenceCollations, needs: database},
 	{run: (*examination).rowGuardKeys, needs: database},
-	{run: (*examination).rowGuardIdentities, needs: database, refuses: true},
 	{run: (*examination).documentPolicies, needs: database},
-	{run: (*examination).documentNames, needs: database, watched: true, refuses: true},
-	{run: (*examination).exposedDocuments, needs: database, refuses: true},
 	{run: (*examination).documents, needs: database},
 	{run: (*examination).documentRows, needs: database | probe},
 	{run: (*examination).mixedTimes, needs: database | probe},

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/internal/base/finding"
-	"github.com/tidewire/tidewire/internal/doctor/accesslint"
+	"github.com/tidewire/tidewire/internal/node/accesslint"
 	"github.com/tidewire/tidewire/internal/query/advise"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/ruletimes"

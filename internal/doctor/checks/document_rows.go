@@ -119,7 +119,7 @@ func (x *examination) documentIndexes(ctx context.Context, subject declaration, 
 func (x *examination) reusedKeys(subject declaration, entity *row.Table) {
 	key := entity.Columns[entity.Key[0]]
 	isInteger := key.Type.Kind == row.Int || key.Type.Affinity == row.AffinityInteger
-	if len(entity.Key) > 1 || !isInteger || key.Default != "" || key.Computed || slices.Contains(x.undated, entity.Identity()) {
+	if len(entity.Key) > 1 || !isInteger || key.Default != "" || key.Computed || slices.Contains(x.undated, subject.name) {
 		return
 	}
 	x.hint("KEY_REUSED", subject.name,

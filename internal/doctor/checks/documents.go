@@ -19,10 +19,6 @@ import (
 	"github.com/tidewire/tidewire/storage/mysql"
 )
 
-func (x *examination) documentNames(ctx context.Context) {
-	x.found(server.ReadDocumentNames(ctx, x.db, x.cfg).Conflicts()...)
-}
-
 // documents proposes the table that a declaration lacks, or checks the one that it has.
 func (x *examination) documents(ctx context.Context) {
 	for i, doc := range x.cfg.Documents {

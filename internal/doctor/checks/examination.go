@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/db/feed"
-	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -56,11 +55,11 @@ type examination struct {
 	node     *node.Node         // node
 	probing  Probing            // probe
 
-	outage   error      // the last one of the database
-	failures int        // critical findings
-	advised  []string   // the fixes that earlier queries needed
-	failing  []string   // the mutations that are known not to work
-	undated  []row.Name // the tables that were reported for lacking a time of creation
+	outage   error    // the last one of the database
+	failures int      // critical findings
+	advised  []string // the fixes that earlier queries needed
+	failing  []string // the mutations that are known not to work
+	undated  []string // the patterns that were reported for lacking a time of creation
 
 	// late returns the time limit once it has cut the checks of the database short. It is nil
 	// before those checks.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/node/verdict"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -13,7 +14,7 @@ import (
 
 func wantUnchecked(t *testing.T, f finding.Finding, part string) {
 	t.Helper()
-	if f.Code != CodeIncomplete || f.Severity != finding.Unknown || !strings.Contains(f.Message, part) || Refuses(f.Code) {
+	if f.Code != CodeIncomplete || f.Severity != finding.Unknown || !strings.Contains(f.Message, part) || verdict.Refuses(f.Code) {
 		t.Errorf("got %+v, want an unfinished check that names %q and refuses nothing", f, part)
 	}
 }

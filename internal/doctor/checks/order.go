@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/node/verdict"
 	"github.com/tidewire/tidewire/internal/query/advise"
 )
 
 // worstFirst has the classes of findings. A finding belongs to the first that it fits.
 var worstFirst = []func(finding.Finding) bool{
 	func(f finding.Finding) bool { return f.Severity == finding.Critical },
-	func(f finding.Finding) bool { return Refuses(f.Code) },
+	func(f finding.Finding) bool { return verdict.Refuses(f.Code) },
 	func(f finding.Finding) bool { return f.Severity == finding.Unknown },
 	func(f finding.Finding) bool { return f.Severity == finding.Warning && !isAboutPerformance(f) },
 	func(f finding.Finding) bool { return f.Severity == finding.Warning },

@@ -9,10 +9,10 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/rls"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/server"
-	"github.com/tidewire/tidewire/internal/server/config"
 )
 
 // rowSecurity reports the plan of each entity with row-level security, and its problems.
@@ -59,7 +59,7 @@ func (x *examination) closedRowGuards(ctx context.Context) {
 
 // sqlRole checks that sql mutations with row_security can switch to the role.
 func (x *examination) sqlRole(ctx context.Context) {
-	if !slices.ContainsFunc(x.cfg.Mutations, func(m config.Mutation) bool { return m.RowSecurity }) {
+	if !slices.ContainsFunc(x.cfg.Mutations, func(m declared.Mutation) bool { return m.RowSecurity }) {
 		return
 	}
 	f, err := rlsplan.CheckRole(ctx, x.postgres.PolicyCatalog(), sqlrole.Config(x.cfg.Postgres.RowSecurity))
@@ -76,7 +76,7 @@ func (x *examination) sqlRole(ctx context.Context) {
 // report the changes of imported entities, and this reports tables that have policies but no
 // import.
 func (x *examination) imports(ctx context.Context) {
-	if !slices.ContainsFunc(x.cfg.Entities, func(e config.Entity) bool { return e.ImportedPolicies != "" }) {
+	if !slices.ContainsFunc(x.cfg.Entities, func(e declared.Entity) bool { return e.ImportedPolicies != "" }) {
 		return
 	}
 	found, err := x.postgres.Survey(ctx, survey.DefaultRole, func(int, int) {})
@@ -111,8 +111,8 @@ func (x *examination) refusedRoles(ctx context.Context) {
 			request.Entities = append(request.Entities, rlsplan.Entity{Name: e.Name, Table: row.ParseName(row.PostgreSQL, e.From)})
 		}
 	}
-	inQueries := slices.ContainsFunc(x.cfg.Queries, func(q config.Query) bool { return q.RowSecurity })
-	inMutations := slices.ContainsFunc(x.cfg.Mutations, func(m config.Mutation) bool { return m.RowSecurity })
+	inQueries := slices.ContainsFunc(x.cfg.Queries, func(q declared.Query) bool { return q.RowSecurity })
+	inMutations := slices.ContainsFunc(x.cfg.Mutations, func(m declared.Mutation) bool { return m.RowSecurity })
 	if request.Entities == nil && !inQueries && !inMutations {
 		return
 	}

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/doctor/accesslint"
+	"github.com/tidewire/tidewire/internal/node/accesslint"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query/advise"
-	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 )
 
@@ -26,13 +26,13 @@ func (x *examination) responseNeeds(ctx context.Context, advisor *advise.Advisor
 	}
 }
 
-func (x *examination) mayAddColumns(v *exposure.View, m config.Mutation) bool {
+func (x *examination) mayAddColumns(v *exposure.View, m declared.Mutation) bool {
 	columns := v.Columns
 	if columns == nil {
 		columns = []string{"*"} // Only a query that lists no columns shows this one.
 	}
 	return v.Entity == "" || slices.ContainsFunc(columns, func(column string) bool {
-		return !accesslint.AlwaysReturned(x.cfg, m, v.Entity, column, nil)
+		return !accesslint.AlwaysReturned(x.cfg.Declared(), m, v.Entity, column, nil)
 	})
 }
 

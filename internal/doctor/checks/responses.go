@@ -9,10 +9,10 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
-	"github.com/tidewire/tidewire/internal/doctor/accesslint"
+	"github.com/tidewire/tidewire/internal/node/accesslint"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/query/syntax"
-	"github.com/tidewire/tidewire/internal/server/config"
 )
 
 // responses warns of inputs that look like secrets, but that responses do not treat as such.
@@ -47,12 +47,12 @@ func (x *examination) uniqueInputs(q *query.Query, unique func() uniqueKeys) {
 		}
 	}
 	addsColumns := slices.ContainsFunc(q.Columns, func(c int) bool {
-		return !slices.Contains(q.Table.Key, c) && !accesslint.AlwaysReturned(others, config.Mutation{}, def.Entity, q.Table.Columns[c].Name, nil)
+		return !slices.Contains(q.Table.Key, c) && !accesslint.AlwaysReturned(others.Declared(), declared.Mutation{}, def.Entity, q.Table.Columns[c].Name, nil)
 	})
 	if !addsColumns {
 		return
 	}
-	entity := x.cfg.Entities[slices.IndexFunc(x.cfg.Entities, func(e config.Entity) bool { return e.Name == def.Entity })]
+	entity := x.cfg.Entities[slices.IndexFunc(x.cfg.Entities, func(e declared.Entity) bool { return e.Name == def.Entity })]
 	shown, _ := entity.Shown(q.Table) // The entity has been declared.
 	for _, name := range columnsEqualToInputs(def.Where) {
 		i := slices.IndexFunc(q.Table.Columns, func(c row.Column) bool { return strings.EqualFold(c.Name, name) })

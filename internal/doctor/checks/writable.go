@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -42,11 +43,11 @@ func (x *examination) documentPolicies(ctx context.Context) {
 }
 
 // entityOf returns the zero value if there is no such entity.
-func entityOf(cfg config.Config, name string) config.Entity {
-	if i := slices.IndexFunc(cfg.Entities, func(e config.Entity) bool { return e.Name == name }); i >= 0 {
+func entityOf(cfg config.Config, name string) declared.Entity {
+	if i := slices.IndexFunc(cfg.Entities, func(e declared.Entity) bool { return e.Name == name }); i >= 0 {
 		return cfg.Entities[i]
 	}
-	return config.Entity{}
+	return declared.Entity{}
 }
 
 // asksWritable reports whether a condition names an entity with IN WRITABLE.

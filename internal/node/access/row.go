@@ -13,4 +13,5 @@ type RowGuard struct {
 	NoBarrier   bool
 	Every       time.Duration
 	NeverReused bool
+	Accept      []string
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
+// CodeShared is the code of the findings of [FindConflicts].
+const CodeShared = "DOCUMENT_SHARED"
+
 // Declared is a declaration as [FindConflicts] needs it.
 type Declared struct {
 	Pattern string
@@ -26,7 +29,7 @@ type Declared struct {
 // document. Each fix keeps what is stored. See also [Declared.Undecided].
 func FindConflicts(engine row.Engine, earlier []Declared, d Declared) (found []finding.Finding) {
 	add := func(problem, fix string) {
-		found = append(found, finding.Finding{Code: "DOCUMENT_SHARED", Severity: finding.Critical, Subject: d.Pattern, Message: problem, Fix: fix})
+		found = append(found, finding.Finding{Code: CodeShared, Severity: finding.Critical, Subject: d.Pattern, Message: problem, Fix: fix})
 	}
 	if first := slices.IndexFunc(earlier, func(o Declared) bool { return sameTable(engine, o.Updates, d.Updates) }); first >= 0 {
 		add(fmt.Sprintf("the table %s also stores %q, so the names of both patterns can lead to one document", d.Updates, earlier[first].Pattern),

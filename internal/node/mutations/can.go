@@ -21,7 +21,12 @@ func (ms *Mutations) Can(ctx context.Context, actor access.Actor, operation writ
 	}
 	ctx, cancel := context.WithTimeout(ctx, ms.Timeout)
 	defer cancel()
-	return ms.permissions.Can(ctx, mutation.Actor{ID: actor.ID, Claims: actor.Claims}, operation, entity, key)
+	allowed, err := ms.permissions.Can(ctx, mutation.Actor{ID: actor.ID, Claims: actor.Claims}, operation, entity, key)
+	if !allowed || operation == write.Read {
+		return allowed, err
+	}
+	e, _ := ms.Entity(entity) // It has just been found.
+	return ms.MayChange(e, operation), err
 }
 
 // serveCan is POST /v1/entities/{name}/can.

@@ -57,6 +57,7 @@ type Mutation struct {
 	Claims   []string
 	Input    []inputs.Field
 	Webhooks []webhooks.Type
+	Accept   []string
 	// GuardIsPublic means that Guard is known to admit anonymous clients. The node sets it.
 	GuardIsPublic bool
 }
@@ -86,6 +87,8 @@ type Config struct {
 	// entity of it.
 	Database feed.Database
 	Entity   func(name string) (live.Entity, bool)
+	// MayChange reports whether the rules of an entity say who may update or delete its rows.
+	MayChange func(live.Entity, write.Operation) bool
 	// Catalog returns what the conditions of entities can name. It may be nil.
 	Catalog func(context.Context) secure.Catalog
 	// Committed stores the events of mutations with that webhook. It may be nil.

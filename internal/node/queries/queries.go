@@ -65,6 +65,8 @@ type Query struct {
 	// PolicyClaims lists the top-level claims that Policy and the entity's policy read. A token
 	// refresh that changes only other claims keeps the result. Nil means that they may read any.
 	PolicyClaims []string
+	// Accept has the codes of the findings that do not refuse this declaration.
+	Accept []string
 }
 
 // Config is what [Queries] need. All of it is required, unless a field says otherwise.

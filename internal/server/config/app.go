@@ -6,10 +6,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-)
 
-// ByApp is the value of guard, publish or state that leaves the decision to the backend.
-const ByApp = "app"
+	"github.com/tidewire/tidewire/internal/node/declared"
+)
 
 // Authenticates reports whether the backend decides who connects.
 func (a appConfig) Authenticates() bool { return slices.Contains(a.Ask, "connect") }
@@ -21,19 +20,19 @@ var (
 
 // AsksApp reports whether the backend makes any decision, as opposed to only running mutations.
 func (c *Config) AsksApp() bool {
-	byApp := func(value string) bool { return strings.TrimSpace(value) == ByApp }
+	byApp := func(value string) bool { return strings.TrimSpace(value) == declared.ByApp }
 	return c.App.Authenticates() ||
 		slices.ContainsFunc(c.Channels, func(ch Channel) bool { return byApp(ch.Guard) || byApp(ch.Publish) || byApp(ch.State) }) ||
 		slices.ContainsFunc(c.Objects, func(o Object) bool { return byApp(o.Guard) }) ||
 		slices.ContainsFunc(c.DurableStreams, func(s DurableStream) bool { return byApp(s.Guard) }) ||
 		slices.ContainsFunc(c.Documents, func(d Document) bool { return byApp(d.Guard) || byApp(d.Seed) }) ||
-		slices.ContainsFunc(c.Queries, func(q Query) bool { return byApp(q.Guard) }) ||
-		slices.ContainsFunc(c.Mutations, func(m Mutation) bool { return byApp(m.Guard) })
+		slices.ContainsFunc(c.Queries, func(q declared.Query) bool { return byApp(q.Guard) }) ||
+		slices.ContainsFunc(c.Mutations, func(m declared.Mutation) bool { return byApp(m.Guard) })
 }
 
 // HasCommitted reports whether any mutation has the webhook committed.
 func (c *Config) HasCommitted() bool {
-	return slices.ContainsFunc(c.Mutations, func(m Mutation) bool { return len(m.Webhooks) > 0 })
+	return slices.ContainsFunc(c.Mutations, func(m declared.Mutation) bool { return len(m.Webhooks) > 0 })
 }
 
 // HasWebhooks reports whether any webhook is declared.
@@ -60,22 +59,22 @@ func (c *Config) checkApp() error {
 		if slices.Contains(c.AllowedOrigins, "*") || slices.Contains(c.AllowedOrigins, "null") {
 			return Errorf("allowed_origins has * or null, so with app.ask any site could act with a user's cookie; list the origins")
 		}
-		uses["app.ask"] = ByApp
+		uses["app.ask"] = declared.ByApp
 	}
 	if len(c.App.Webhooks) > 0 {
-		uses["app.webhooks"] = ByApp
+		uses["app.webhooks"] = declared.ByApp
 	}
 	for i, s := range c.DurableStreams {
 		if len(s.Webhooks) > 0 {
-			uses[fmt.Sprintf("durable_streams[%d].webhooks", i)] = ByApp
+			uses[fmt.Sprintf("durable_streams[%d].webhooks", i)] = declared.ByApp
 		}
 	}
 	for i, ch := range c.Channels {
 		if len(ch.Webhooks) > 0 {
-			uses[fmt.Sprintf("channels[%d].webhooks", i)] = ByApp
+			uses[fmt.Sprintf("channels[%d].webhooks", i)] = declared.ByApp
 		}
 		for key, value := range map[string]string{"guard": ch.Guard, "publish": ch.Publish, "state": ch.State} {
-			if key != "guard" && value != "" && value != ByApp {
+			if key != "guard" && value != "" && value != declared.ByApp {
 				return Errorf("channels[%d].%s is %q, want app", i, key, value)
 			}
 			uses[fmt.Sprintf("channels[%d].%s", i, key)] = value
@@ -88,7 +87,7 @@ func (c *Config) checkApp() error {
 		uses[fmt.Sprintf("documents[%d].guard", i)] = d.Guard
 		uses[fmt.Sprintf("documents[%d].seed", i)] = d.Seed
 		if len(d.Webhooks) > 0 {
-			uses[fmt.Sprintf("documents[%d].webhooks", i)] = ByApp
+			uses[fmt.Sprintf("documents[%d].webhooks", i)] = declared.ByApp
 		}
 	}
 	for i, s := range c.DurableStreams {
@@ -100,11 +99,11 @@ func (c *Config) checkApp() error {
 	for i, m := range c.Mutations {
 		uses[fmt.Sprintf("mutations[%d].guard", i)] = m.Guard
 		if len(m.Webhooks) > 0 {
-			uses[fmt.Sprintf("mutations[%d].webhooks", i)] = ByApp
+			uses[fmt.Sprintf("mutations[%d].webhooks", i)] = declared.ByApp
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(uses)) {
-		if strings.TrimSpace(uses[key]) == ByApp && (c.App.URL == "" || c.App.Secret == "") {
+		if strings.TrimSpace(uses[key]) == declared.ByApp && (c.App.URL == "" || c.App.Secret == "") {
 			return Errorf("%s needs app.url, and app.secret or app.secret_env", key)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/forwarded"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/server/celrules"
 )
 
@@ -119,8 +120,8 @@ func (a *Auth) check() error {
 func (c *Config) HasClaims() bool { return len(c.Auth.Verifiers()) > 0 || c.App.Authenticates() }
 
 // Policies returns the CEL policies that apply to a query. They may be empty.
-func (c *Config) Policies(q Query) []string {
-	if i := slices.IndexFunc(c.Entities, func(e Entity) bool { return e.Name == q.Entity }); i >= 0 {
+func (c *Config) Policies(q declared.Query) []string {
+	if i := slices.IndexFunc(c.Entities, func(e declared.Entity) bool { return e.Name == q.Entity }); i >= 0 {
 		return []string{q.Policy, c.Entities[i].Policy}
 	}
 	return []string{q.Policy}

@@ -15,6 +15,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/write/inputs"
 	"github.com/tidewire/tidewire/object"
@@ -113,7 +114,7 @@ func (c *Config) check() error {
 	if err := c.checkMySQL(); err != nil {
 		return err
 	}
-	if err := errors.Join(c.checkTogether(), c.checkQueries(), c.checkMutations(), c.checkRowGuards(), c.checkDurableStreams(), c.checkDocuments(), c.checkCluster(), c.checkConnections(), c.checkAccepted()); err != nil {
+	if err := errors.Join(c.checkTogether(), c.checkQueries(), c.checkMutations(), c.checkRowGuards(), c.checkDurableStreams(), c.checkDocuments(), c.checkCluster(), c.checkConnections()); err != nil {
 		return err
 	}
 	for i, o := range c.Objects {
@@ -236,17 +237,17 @@ func (c *Config) checkMutations() error {
 		if _, err := inputs.Compile(m.Inputs()); err != nil {
 			return refuse("%v", err)
 		}
-		declared := 0
+		kinds := 0
 		changes := m.Update != nil || (m.Increment != nil || m.Decrement != nil) && m.Upsert == nil
 		for _, given := range []bool{m.Insert != nil, m.Upsert != nil, changes, m.Delete, len(m.Steps) > 0, len(m.SQL) > 0, m.Call != ""} {
 			if given {
-				declared++
+				kinds++
 			}
 		}
 		switch {
 		case m.Name == "":
 			return Errorf("mutations[%d]: name is missing", i)
-		case declared != 1:
+		case kinds != 1:
 			return refuse("want one of insert, upsert, update, increment, delete, steps, sql and call")
 		case strings.TrimSpace(m.Guard) == "":
 			return refuse("guard is missing; want public, authenticated or an expression")
@@ -270,8 +271,8 @@ func (c *Config) checkMutations() error {
 			return refuse("reveal_rows needs sql: other writes return the columns that queries show")
 		case m.RevealRows && m.WithholdRows:
 			return refuse("reveal_rows contradicts withhold_rows: remove one of them")
-		case !slices.Contains([]string{"", lastWriteWins, ServerWins}, m.Conflict):
-			return refuse("conflict is %q, want %s or %s", m.Conflict, lastWriteWins, ServerWins)
+		case !slices.Contains([]string{"", declared.LastWriteWins, declared.ServerWins}, m.Conflict):
+			return refuse("conflict is %q, want %s or %s", m.Conflict, declared.LastWriteWins, declared.ServerWins)
 		}
 		if engine, _, known := dburl.Parse(string(c.Database)); known && !sqldialect.Of(engine).NoReturning {
 			if err := m.Definition().CheckReturning(engine); err != nil {

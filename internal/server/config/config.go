@@ -14,7 +14,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/connbudget"
 	"github.com/tidewire/tidewire/internal/node"
-	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -67,20 +67,20 @@ type Config struct {
 	DurableStreams []DurableStream `koanf:"durable_streams" yaml:"durable_streams,omitempty"`
 	Documents      []Document      `koanf:"documents" yaml:"documents,omitempty"`
 
-	Database  Secret        `koanf:"database" yaml:"database"`
-	Postgres  Postgres      `koanf:"postgres" yaml:"postgres"`
-	MySQL     MySQL         `koanf:"mysql" yaml:"mysql"`
-	Entities  []Entity      `koanf:"entities" yaml:"entities"`
-	Rules     []Rule        `koanf:"rules" yaml:"rules"`
-	Sets      []Set         `koanf:"sets" yaml:"sets"`
-	Queries   []Query       `koanf:"queries" yaml:"queries"`
-	Mutations []Mutation    `koanf:"mutations" yaml:"mutations"`
-	App       appConfig     `koanf:"app" yaml:"app"`
-	Streams   streamsConfig `koanf:"streams" yaml:"streams"`
-	Cluster   clusterConfig `koanf:"cluster" yaml:"cluster"`
-	Limits    limitsConfig  `koanf:"limits" yaml:"limits"`
-	Timing    timingConfig  `koanf:"timing" yaml:"timing"`
-	Log       Log           `koanf:"log" yaml:"log"`
+	Database  Secret              `koanf:"database" yaml:"database"`
+	Postgres  Postgres            `koanf:"postgres" yaml:"postgres"`
+	MySQL     MySQL               `koanf:"mysql" yaml:"mysql"`
+	Entities  []declared.Entity   `koanf:"entities" yaml:"entities"`
+	Rules     []declared.Rule     `koanf:"rules" yaml:"rules"`
+	Sets      []declared.Set      `koanf:"sets" yaml:"sets"`
+	Queries   []declared.Query    `koanf:"queries" yaml:"queries"`
+	Mutations []declared.Mutation `koanf:"mutations" yaml:"mutations"`
+	App       appConfig           `koanf:"app" yaml:"app"`
+	Streams   streamsConfig       `koanf:"streams" yaml:"streams"`
+	Cluster   clusterConfig       `koanf:"cluster" yaml:"cluster"`
+	Limits    limitsConfig        `koanf:"limits" yaml:"limits"`
+	Timing    timingConfig        `koanf:"timing" yaml:"timing"`
+	Log       Log                 `koanf:"log" yaml:"log"`
 }
 
 // Postgres configures the use of a PostgreSQL database.
@@ -140,13 +140,13 @@ type Channel struct {
 
 	PresenceData map[string]string `koanf:"presence_data" yaml:"presence_data,omitempty"`
 
-	Row     RowGuard      `koanf:"row" yaml:"row,omitempty"`
-	History historyConfig `koanf:"history" yaml:"history"`
+	Row     declared.RowGuard `koanf:"row" yaml:"row,omitempty"`
+	History historyConfig     `koanf:"history" yaml:"history"`
 
 	FlushInterval time.Duration `koanf:"flush_interval" yaml:"flush_interval,omitempty"`
 	Webhooks      []string      `koanf:"webhooks" yaml:"webhooks,omitempty"`
 
-	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
+	Accept []string `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 type Object struct {
@@ -154,87 +154,9 @@ type Object struct {
 	Guard   string `koanf:"guard" yaml:"guard"`
 	Write   *bool  `koanf:"write" yaml:"write,omitempty"`
 
-	Row RowGuard `koanf:"row" yaml:"row,omitempty"`
+	Row declared.RowGuard `koanf:"row" yaml:"row,omitempty"`
 
-	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
-}
-
-// Entity declares an entity: see node.Entity.
-type Entity struct {
-	Name    string   `koanf:"name" yaml:"name"`
-	From    string   `koanf:"from" yaml:"from"`
-	Visible string   `koanf:"visible" yaml:"visible,omitempty"`
-	Policy  string   `koanf:"policy" yaml:"policy,omitempty"`
-	Columns []string `koanf:"columns" yaml:"columns,omitempty"`
-	Hide    []string `koanf:"hide" yaml:"hide,omitempty"`
-
-	Every time.Duration `koanf:"every" yaml:"every,omitempty"`
-
-	Writable []string `koanf:"writable" yaml:"writable"`
-	Write    string   `koanf:"write" yaml:"write,omitempty"`
-	Insert   string   `koanf:"insert" yaml:"insert,omitempty"`
-	Update   string   `koanf:"update" yaml:"update,omitempty"`
-	Delete   string   `koanf:"delete" yaml:"delete,omitempty"`
-	Strict   *bool    `koanf:"strict" yaml:"strict,omitempty"`
-
-	UpdateCheck      string `koanf:"update_check" yaml:"update_check,omitempty"`
-	RowSecurity      bool   `koanf:"row_security" yaml:"row_security,omitempty"`
-	EvaluatePolicies bool   `koanf:"evaluate_policies" yaml:"evaluate_policies,omitempty"`
-	ImportedPolicies string `koanf:"imported_policies" yaml:"imported_policies,omitempty"`
-	Unfiltered       bool   `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
-
-	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
-}
-
-// Mutation declares a mutation: see write.Definition, and app.Caller for those that the
-// application does itself.
-type Mutation struct {
-	Name     string         `koanf:"name" yaml:"name"`
-	Aliases  []string       `koanf:"aliases" yaml:"aliases"`
-	Entity   string         `koanf:"entity" yaml:"entity"`
-	Insert   map[string]any `koanf:"insert" yaml:"insert"`
-	Update   map[string]any `koanf:"update" yaml:"update"`
-	Delete   bool           `koanf:"delete" yaml:"delete"`
-	SQL      []string       `koanf:"sql" yaml:"sql"`
-	Call     string         `koanf:"call" yaml:"call"`
-	Conflict string         `koanf:"conflict" yaml:"conflict"`
-	Guard    string         `koanf:"guard" yaml:"guard"`
-	Require  string         `koanf:"require" yaml:"require,omitempty"`
-
-	Upsert     map[string]any `koanf:"upsert" yaml:"upsert,omitempty"`
-	On         []string       `koanf:"on" yaml:"on,omitempty"`
-	InsertOnly []string       `koanf:"insert_only" yaml:"insert_only,omitempty"`
-	Increment  map[string]any `koanf:"increment" yaml:"increment,omitempty"`
-	Decrement  map[string]any `koanf:"decrement" yaml:"decrement,omitempty"`
-	Where      string         `koanf:"where" yaml:"where,omitempty"`
-	MayHide    []string       `koanf:"may_hide" yaml:"may_hide,omitempty"`
-	Steps      []Step         `koanf:"steps" yaml:"steps,omitempty"`
-
-	Input    []inputConfig `koanf:"input" yaml:"input,omitempty"`
-	Webhooks []string      `koanf:"webhooks" yaml:"webhooks,omitempty"`
-
-	WithholdRows bool `koanf:"withhold_rows" yaml:"withhold_rows,omitempty"`
-	RevealRows   bool `koanf:"reveal_rows" yaml:"reveal_rows,omitempty"`
-	RowSecurity  bool `koanf:"row_security" yaml:"row_security,omitempty"`
-	Unfiltered   bool `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
-
-	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
-}
-
-// The values of mutationConfig.Conflict.
-const (
-	lastWriteWins = "last-write-wins"
-	ServerWins    = "server-wins"
-)
-
-func (m Mutation) Definition() *node.Write {
-	return &node.Write{
-		Entity: m.Entity, Insert: m.Insert, Update: m.Update, Delete: m.Delete, SQL: NoneIsNil(m.SQL),
-		Decrement: m.Decrement, Where: m.Where, MayHide: NoneIsNil(m.MayHide),
-		Upsert: m.Upsert, On: NoneIsNil(m.On), InsertOnly: NoneIsNil(m.InsertOnly), Increment: m.Increment, Steps: m.steps(),
-		Conflict: m.Conflict == ServerWins, RowSecurity: m.RowSecurity, Unfiltered: m.Unfiltered,
-		WithholdRows: m.WithholdRows, RevealRows: m.RevealRows,
-	}
+	Accept []string `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 // appConfig says how to reach the application's backend.
@@ -248,67 +170,6 @@ type appConfig struct {
 	Ask            []string `koanf:"ask" yaml:"ask"`
 	Headers        []string `koanf:"headers" yaml:"headers"`
 	Webhooks       []string `koanf:"webhooks" yaml:"webhooks,omitempty"`
-}
-
-// Query declares a live query: see query.Definition.
-type Query struct {
-	Name    string   `koanf:"name" yaml:"name"`
-	Entity  string   `koanf:"entity" yaml:"entity"`
-	From    string   `koanf:"from" yaml:"from"`
-	Where   string   `koanf:"where" yaml:"where"`
-	Visible string   `koanf:"visible" yaml:"visible,omitempty"`
-	Policy  string   `koanf:"policy" yaml:"policy,omitempty"`
-	Order   string   `koanf:"order" yaml:"order"`
-	Limit   int      `koanf:"limit" yaml:"limit"`
-	Columns []string `koanf:"columns" yaml:"columns,omitempty"`
-	Guard   string   `koanf:"guard" yaml:"guard"`
-
-	Every  time.Duration     `koanf:"every" yaml:"every,omitempty"`
-	Orders map[string]string `koanf:"orders" yaml:"orders,omitempty"`
-	Filter nameList          `koanf:"filter" yaml:"filter,omitempty"`
-	Sort   nameList          `koanf:"sort" yaml:"sort,omitempty"`
-	Page   pageConfig        `koanf:"page" yaml:"page,omitempty"`
-
-	Include map[string]Include `koanf:"include" yaml:"include,omitempty"`
-
-	Group  nameList          `koanf:"group" yaml:"group,omitempty"`
-	Values map[string]string `koanf:"values" yaml:"values,omitempty"`
-
-	SQL        string            `koanf:"sql" yaml:"sql,omitempty"`
-	Key        nameList          `koanf:"key" yaml:"key,omitempty"`
-	Watch      map[string]string `koanf:"watch" yaml:"watch,omitempty"`
-	Entities   nameList          `koanf:"entities" yaml:"entities,omitempty"`
-	Unfiltered bool              `koanf:"unfiltered" yaml:"unfiltered,omitempty"`
-
-	RowSecurity bool `koanf:"row_security" yaml:"row_security,omitempty"`
-
-	Input []paramConfig `koanf:"input" yaml:"input"`
-
-	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
-}
-
-type paramConfig struct {
-	Name     string `koanf:"name" yaml:"name"`
-	Type     string `koanf:"type" yaml:"type"`
-	List     bool   `koanf:"list" yaml:"list"`
-	Optional bool   `koanf:"optional" yaml:"optional"`
-	Max      int    `koanf:"max" yaml:"max"`
-}
-
-func (q Query) Definition() query.Definition {
-	d := query.Definition{Name: q.Name, From: q.From, Where: q.Where, Visible: q.Visible, Order: q.Order, Limit: q.Limit, Columns: NoneIsNil(q.Columns)}
-	d.Every, d.Orders, d.Page, d.Include = q.Every, q.Orders, query.Page(q.Page), includes(q.Include)
-	d.Filter, d.Sort = q.Filter, q.Sort
-	d.Group, d.Values = q.Group, q.Values
-	d.SQL, d.Key, d.Watch, d.Entities, d.Unfiltered = q.SQL, q.Key, q.Watch, q.Entities, q.Unfiltered
-	d.RowSecurity = q.RowSecurity
-	for _, p := range q.Input {
-		if d.Input == nil {
-			d.Input = map[string]query.Param{}
-		}
-		d.Input[p.Name] = query.Param{Type: p.Type, List: p.List, Optional: p.Optional, Max: p.Max}
-	}
-	return d
 }
 
 // historyConfig configures the history of a channel. A size of zero means none.
@@ -510,5 +371,5 @@ func (c Config) NodeOptions() node.Options {
 
 // WritesDatabase reports whether Tidewire runs any mutation in the database itself.
 func (c Config) WritesDatabase() bool {
-	return slices.ContainsFunc(c.Mutations, func(m Mutation) bool { return m.Call == "" })
+	return slices.ContainsFunc(c.Mutations, func(m declared.Mutation) bool { return m.Call == "" })
 }

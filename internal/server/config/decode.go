@@ -136,9 +136,6 @@ func decodeText(err error) string {
 
 // decodeValue reads durations, which need a unit, and refuses fractions for whole numbers.
 func decodeValue(from, to reflect.Type, value any) (any, error) {
-	if name, single := value.(string); single && to == reflect.TypeFor[nameList]() {
-		return nameList{name}, nil
-	}
 	duration := to == reflect.TypeFor[time.Duration]()
 	if whole := to.Kind() == reflect.Int || to.Kind() == reflect.Int64; whole && !duration && from.Kind() != reflect.Int && from.Kind() != reflect.Int64 {
 		return nil, fmt.Errorf("%v is not a whole number", value)

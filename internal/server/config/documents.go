@@ -3,18 +3,19 @@ package config
 import (
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/node/declared"
 	docs "github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
 // Document declares collaborative documents: see tidewire.DocumentOptions.
 type Document struct {
-	Pattern  string   `koanf:"pattern" yaml:"pattern"`
-	Guard    string   `koanf:"guard" yaml:"guard"`
-	Row      RowGuard `koanf:"row" yaml:"row"`
-	Updates  string   `koanf:"updates" yaml:"updates"`
-	Touch    string   `koanf:"touch" yaml:"touch,omitempty"`
-	MaxBytes int      `koanf:"max_bytes" yaml:"max_bytes,omitempty"`
+	Pattern  string            `koanf:"pattern" yaml:"pattern"`
+	Guard    string            `koanf:"guard" yaml:"guard"`
+	Row      declared.RowGuard `koanf:"row" yaml:"row"`
+	Updates  string            `koanf:"updates" yaml:"updates"`
+	Touch    string            `koanf:"touch" yaml:"touch,omitempty"`
+	MaxBytes int               `koanf:"max_bytes" yaml:"max_bytes,omitempty"`
 
 	Columns map[string]string `koanf:"columns" yaml:"columns,omitempty"`
 
@@ -23,7 +24,7 @@ type Document struct {
 
 	MinEditorVersion int `koanf:"min_editor_version" yaml:"min_editor_version,omitempty"`
 
-	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
+	Accept []string `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 // Options returns the declaration without its guard and its seed.
@@ -43,7 +44,7 @@ func (c *Config) checkDocuments() error {
 		if strings.TrimSpace(d.Guard) == "" {
 			return Errorf("documents[%d] %q: guard is missing; want public, authenticated, readonly or an expression", i, d.Pattern)
 		}
-		if d.Seed != "" && d.Seed != ByApp {
+		if d.Seed != "" && d.Seed != declared.ByApp {
 			return Errorf("documents[%d] %q: seed is %q, want app", i, d.Pattern, d.Seed)
 		}
 		if err := d.Options().Check(d.Pattern); err != nil {

@@ -3,21 +3,23 @@ package config
 import (
 	"strings"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/node/declared"
 )
 
 // DurableStream declares durable streams: see tidewire.DurableStreamOptions.
 type DurableStream struct {
-	Pattern  string        `koanf:"pattern" yaml:"pattern"`
-	Guard    string        `koanf:"guard" yaml:"guard"`
-	Write    *bool         `koanf:"write" yaml:"write,omitempty"`
-	Row      RowGuard      `koanf:"row" yaml:"row,omitempty"`
-	TTL      time.Duration `koanf:"ttl" yaml:"ttl,omitempty"`
-	Idle     time.Duration `koanf:"idle" yaml:"idle,omitempty"`
-	MaxBytes int64         `koanf:"max_bytes" yaml:"max_bytes,omitempty"`
-	Lease    time.Duration `koanf:"lease" yaml:"lease,omitempty"`
-	Webhooks []string      `koanf:"webhooks" yaml:"webhooks,omitempty"`
+	Pattern  string            `koanf:"pattern" yaml:"pattern"`
+	Guard    string            `koanf:"guard" yaml:"guard"`
+	Write    *bool             `koanf:"write" yaml:"write,omitempty"`
+	Row      declared.RowGuard `koanf:"row" yaml:"row,omitempty"`
+	TTL      time.Duration     `koanf:"ttl" yaml:"ttl,omitempty"`
+	Idle     time.Duration     `koanf:"idle" yaml:"idle,omitempty"`
+	MaxBytes int64             `koanf:"max_bytes" yaml:"max_bytes,omitempty"`
+	Lease    time.Duration     `koanf:"lease" yaml:"lease,omitempty"`
+	Webhooks []string          `koanf:"webhooks" yaml:"webhooks,omitempty"`
 
-	Accept nameList `koanf:"accept" yaml:"accept,omitempty"`
+	Accept []string `koanf:"accept" yaml:"accept,omitempty"`
 }
 
 func (c *Config) checkDurableStreams() error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/units"
+	"github.com/tidewire/tidewire/internal/node/declared"
 )
 
 // checkKeys reports the first key of a mapping that the struct does not have.
@@ -37,7 +38,7 @@ func checkValue(at string, value any, t reflect.Type) error {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	if t == reflect.TypeFor[RowGuard]() {
+	if t == reflect.TypeFor[declared.RowGuard]() {
 		if err := checkRowGuardValue(at, value); err != nil {
 			return err
 		}
@@ -75,7 +76,7 @@ func checkValue(at string, value any, t reflect.Type) error {
 		if _, ok := value.(string); !ok && t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.String {
 			t = t.Elem() // A single string would stand for the list.
 		}
-		if t.Kind() == reflect.Struct || t.Kind() == reflect.Slice && t != reflect.TypeFor[nameList]() || t.Kind() == reflect.Map {
+		if t.Kind() == reflect.Struct || t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
 			return Errorf("%s is a single value, want %s", at, kindName(t))
 		}
 		if _, ok := value.(bool); !ok && t.Kind() == reflect.Bool { // yes and on are texts

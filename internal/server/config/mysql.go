@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/dburl"
+	"github.com/tidewire/tidewire/internal/node/declared"
 )
 
 // MySQL configures the use of a MySQL or MariaDB database.
@@ -23,13 +24,13 @@ func (c *Config) checkMySQL() error {
 		return Errorf("cluster.engine: database needs PostgreSQL; with MySQL, use redis://… or nats://…")
 	}
 	const problem = "%s[%d] %q: row_security needs PostgreSQL; with MySQL, write the rules in visible and write"
-	if i := slices.IndexFunc(c.Entities, func(e Entity) bool { return e.RowSecurity || e.ImportedPolicies != "" }); i >= 0 {
+	if i := slices.IndexFunc(c.Entities, func(e declared.Entity) bool { return e.RowSecurity || e.ImportedPolicies != "" }); i >= 0 {
 		return Errorf(problem, "entities", i, c.Entities[i].Name)
 	}
-	if i := slices.IndexFunc(c.Queries, func(q Query) bool { return q.RowSecurity }); i >= 0 {
+	if i := slices.IndexFunc(c.Queries, func(q declared.Query) bool { return q.RowSecurity }); i >= 0 {
 		return Errorf(problem, "queries", i, c.Queries[i].Name)
 	}
-	if i := slices.IndexFunc(c.Mutations, func(m Mutation) bool { return m.RowSecurity }); i >= 0 {
+	if i := slices.IndexFunc(c.Mutations, func(m declared.Mutation) bool { return m.RowSecurity }); i >= 0 {
 		return Errorf(problem, "mutations", i, c.Mutations[i].Name)
 	}
 	p, roles := c.Postgres, c.Postgres.RowSecurity

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tidewire/tidewire/internal/node/declared"
 )
 
 type schemaNode = map[string]any
@@ -24,14 +26,14 @@ var suggestions = map[string][]string{
 	"app.webhooks":             {"connected", "disconnected"},
 	"channels.webhooks":        {"joined", "left", "occupied", "vacated"},
 	"documents.webhooks":       {"changed"},
-	"documents.seed":           {ByApp},
+	"documents.seed":           {declared.ByApp},
 	"durable_streams.webhooks": {"closed"},
 	"mutations.input.type":     {"bool", "int", "number", "text", "uuid", "date", "timestamp", "timestamptz", "bytes"},
 	"mutations.webhooks":       {"committed"},
 	"log.format":               {"text", "json"},
 	"postgres.timestamps":      {"utc", "local"},
 	"mysql.timestamps":         {"utc", "local", "session utc"},
-	"mutations.conflict":       {lastWriteWins, ServerWins},
+	"mutations.conflict":       {declared.LastWriteWins, declared.ServerWins},
 }
 
 // JSONSchema describes the file for editors. It is derived from the types, defaults and bounds that

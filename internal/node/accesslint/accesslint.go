@@ -1,0 +1,305 @@
+// Package accesslint finds declarations that lack a rule, or with which clients could widen their
+// own access or learn what an entity hides. Package verdict decides which findings refuse.
+//
+// It opens no database, and judges conditions by the names in them. It finds rules that are
+// missing, and cannot prove that a rule is right. Mutations with call are not examined, and
+// those with sql only for what they return and for whether anything checks their rows.
+package accesslint
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/node/declared"
+)
+
+const actorID = "$actor.id"
+
+var (
+	openGuard   = regexp.MustCompile(`^\s*(public|authenticated|true|actor\.id\s*!=\s*(""|''))\s*$`)
+	clientInput = regexp.MustCompile(`^\$\w+$`)
+	authority   = regexp.MustCompile(`own(er|s)|admin|role|manage|moderat|staff|superuser|permission|creator|created_?by|author`)
+	privilege   = regexp.MustCompile(`(?i)^(is_?)?(admin|superuser|staff|roles?|permissions)(_?id)?$`)
+	peopleTable = regexp.MustCompile(`(user|profile|member|membership)s?$`)
+)
+
+type reference struct{ entity, column string }
+
+type linter struct {
+	actorProof
+	entities map[string]declared.Entity // by name in lower case
+	rules    map[string]condition
+	reads    map[string][]read    // by table
+	parents  map[reference]string // the entities that includes refer to
+}
+
+// Check finds the mutations with which clients could give themselves access, and the unchecked
+// references that show without a database.
+func Check(cfg declared.All) (warnings []finding.Finding) {
+	l := newLinter(cfg)
+	for _, m := range l.openWrites() {
+		if problem, fix := l.escalation(m); problem != "" {
+			warnings = append(warnings, mutationNamed(m.Name).warn(CodeEscalation, problem, fix))
+			continue
+		}
+		for _, r := range l.uncheckedReferences(m, l.parentByName) {
+			warnings = append(warnings, r.Finding())
+		}
+	}
+	return slices.Compact(warnings)
+}
+
+// openWrites returns the writes that ordinary users may run, under rules that the linter can read.
+func (l *linter) openWrites() []declared.Mutation {
+	namesRole := func(test condition) bool {
+		return slices.ContainsFunc(test, isActor) && slices.ContainsFunc(test, authority.MatchString)
+	}
+	return slices.DeleteFunc(plainWrites(l.cfg), func(m declared.Mutation) bool {
+		e, guard := l.cfg.EntityNamed(m.Entity), strings.TrimSpace(m.Guard)
+		isTrusted := guard == declared.ByApp || guard == "false" || outlineOf(l.cfg, guard).requires(namesRole)
+		return e.Name == "" || hasDatabaseRules(e) || isTrusted
+	})
+}
+
+// writeOf returns a write with the conditions that can admit a user, its policy among them.
+func (l *linter) writeOf(m declared.Mutation, e declared.Entity) ruledWrite {
+	w := newWrite(m, e, l.grantsOf)
+	w.condition = append(w.condition, outlineOf(l.cfg, e.Policy)...)
+	w.isPersonal = l.trusts(e) || slices.ContainsFunc(w.rules, func(rule string) bool { return l.condition(rule) })
+	return w
+}
+
+func tableOf(e declared.Entity) string {
+	return strings.ToLower(e.From[strings.Index(e.From, ".")+1:])
+}
+
+func newLinter(cfg declared.All) *linter {
+	l := &linter{newActorProof(cfg), map[string]declared.Entity{}, map[string]condition{}, map[string][]read{}, map[reference]string{}}
+	for _, e := range cfg.Entities {
+		l.entities[strings.ToLower(e.Name)] = e
+	}
+	uses := usesOf(cfg)
+	// asUsed marks the reads of a rule or a set that is only tested under a negation.
+	asUsed := func(kind, name string, reads []read) []read {
+		name = strings.ToLower(name)
+		if uses[use{kind, name, true}] && !uses[use{kind, name, false}] {
+			for i := range reads {
+				reads[i].onlyDenies = !reads[i].onlyDenies
+			}
+		}
+		return reads
+	}
+	for _, r := range cfg.Rules {
+		l.rules[strings.ToLower(r.Name)] = l.grantsOf(r.Where)
+		l.noteReads("rule", r.Name, asUsed("rule", r.Name, readsOf(cfg, r.Where)))
+	}
+	for _, s := range cfg.Sets {
+		statement := statementOf(s.SQL)
+		l.rules[strings.ToLower(s.Name)] = statement
+		if slices.ContainsFunc(statement, isActor) {
+			l.noteReads("set", s.Name, asUsed("set", s.Name, statement.reads()))
+		}
+	}
+	for _, e := range cfg.Entities {
+		for _, sql := range rulesOf(e) {
+			l.noteReads("entity", e.Name, readsOf(cfg, sql))
+		}
+	}
+	for _, q := range cfg.Queries {
+		l.noteReads("query", q.Name, readsOf(cfg, q.Visible))
+		l.noteParents(q.Entity, q.Include)
+	}
+	return l
+}
+
+func (l *linter) noteReads(kind, name string, reads []read) {
+	for _, r := range reads {
+		r.reader = fmt.Sprintf("%s %q", kind, name)
+		if r.entity {
+			r.name = tableOf(l.entities[r.name])
+		}
+		l.reads[r.name] = append(l.reads[r.name], r)
+	}
+}
+
+func (l *linter) noteParents(entity string, includes map[string]declared.Include) {
+	for _, include := range includes {
+		if column, _ := include.By.(string); include.One != "" {
+			l.parents[reference{entity, column}] = include.One
+		} else {
+			l.parents[reference{cmp.Or(include.Many, include.Count), column}] = entity
+		}
+		l.noteParents(cmp.Or(include.One, include.Many), include.Include)
+	}
+}
+
+// ruledWrite is a mutation with the conditions that apply to it.
+type ruledWrite struct {
+	entity    declared.Entity
+	operation string
+	inputs    []string // columns that the client sets
+	stored    []string // those of the inputs that come from the row of an earlier step
+	claims    []string // columns set from a claim other than the id, or from a fresh key
+	condition condition
+	rules     []string // the text of each condition, and of the where
+	// isPersonal means that one of the rules tests the user.
+	isPersonal bool
+}
+
+func newWrite(m declared.Mutation, e declared.Entity, spell func(rule string) condition) ruledWrite {
+	w := ruledWrite{entity: e, operation: "delete"}
+	values, rule, visible := m.Update, e.Delete, e.Visible
+	if len(m.Insert) > 0 {
+		if w.operation, values, rule = "insert", m.Insert, e.Insert; rule != "" {
+			visible = ""
+		}
+	} else if m.Update != nil {
+		w.operation, rule = "update", e.Update
+	}
+	rule = cmp.Or(rule, e.Write)
+	w.rules = []string{visible, rule, m.Require, m.Where}
+	w.condition = slices.Concat(spell(visible), condition{"and"}, spell(rule), condition{"and"})
+	if m.Require != "" {
+		w.condition = slices.Concat(condition{"("}, requiredOfColumns(spell(m.Require), values), condition{")", "and"}, w.condition)
+	}
+	for _, column := range slices.Sorted(maps.Keys(values)) {
+		if value, _ := values[column].(string); clientInput.MatchString(value) && value != "$now" {
+			w.inputs = append(w.inputs, column)
+			if value == storedValue {
+				w.stored = append(w.stored, column)
+			}
+		} else if isClaim(value) || value == freshKey {
+			w.claims = append(w.claims, column)
+		}
+	}
+	return w
+}
+
+// ruleKey returns the key of the entity's rule that judges the new values.
+func (w ruledWrite) ruleKey() string {
+	switch e := w.entity; {
+	case w.operation == "update" && e.UpdateCheck != "":
+		return "update_check"
+	case w.operation == "update" && e.Update != "", w.operation == "insert" && e.Insert != "":
+		return w.operation
+	}
+	return "write"
+}
+
+// requiredOfColumns returns the require of a mutation with each input replaced by the column that
+// it sets.
+func requiredOfColumns(c condition, values map[string]any) condition {
+	for i, t := range c {
+		for _, column := range slices.Sorted(maps.Keys(values)) {
+			if value, _ := values[column].(string); isInput(t) && strings.EqualFold(value, t) {
+				c[i] = strings.ToLower(column)
+			}
+		}
+	}
+	return c
+}
+
+func isActor(t string) bool { return strings.HasPrefix(t, "$actor.") }
+
+func isClaim(t string) bool { return isActor(t) && t != actorID }
+
+// expand appends the text of each rule and set that a test uses, once.
+func (l *linter) expand(test condition) condition {
+	all, seen := slices.Clone(test), map[string]bool{}
+	for i := 0; i < len(all); i++ {
+		if name := all[i]; !seen[name] && (all.at(i+1) == "(" || all.at(i-1) == "set") {
+			all, seen[name] = append(all, l.rules[name]...), true
+		}
+	}
+	return all
+}
+
+// privileged reports whether a test asks the token or another row for ownership or a role.
+func (l *linter) privileged(test condition) bool {
+	all := l.expand(test)
+	return (slices.Contains(all, "select") || slices.ContainsFunc(all, isClaim)) && slices.ContainsFunc(all, authority.MatchString)
+}
+
+// administers reports whether a test is privileged, or is an IN WRITABLE of an entity that only
+// owners or some roles may update. entered has the entities on the way, so that a cycle ends.
+func (l *linter) administers(test condition, entered []string) bool {
+	name := unquote(test.at(len(test) - 2))
+	if test.at(len(test)-1) != forUpdate || test.at(0) == "not" || slices.Contains(entered, name) {
+		return l.privileged(test)
+	}
+	e := l.entities[name]
+	return l.grantsOf(cmp.Or(e.Update, e.Write)).requires(func(inner condition) bool {
+		ownsRow := slices.Contains(inner, actorID) && slices.ContainsFunc(inner, authority.MatchString)
+		return ownsRow || l.administers(inner, append(entered, name))
+	})
+}
+
+// free reports whether an ordinary client can give a column any value.
+func (l *linter) free(w ruledWrite, column string) bool {
+	return !w.condition.requires(func(test condition) bool { return test.mentions(column) || l.privileged(test) })
+}
+
+// escalation describes how a mutation changes who has access. problem is empty if it does not.
+func (l *linter) escalation(m declared.Mutation) (problem, fix string) {
+	e := l.cfg.EntityNamed(m.Entity)
+	if e.UpdateCheck != "" { // Either rule can require a privilege.
+		e.Update = "(" + cmp.Or(e.Update, e.Write, "TRUE") + "\n) AND (" + e.UpdateCheck + "\n)"
+	}
+	w := l.writeOf(m, e)
+	const format = "limit the %s rule of entity %q to owners or administrators, or restrict or remove what the mutation sets"
+	return l.changedAccess(w), fmt.Sprintf(format, w.operation, e.Name)
+}
+
+func (l *linter) changedAccess(w ruledWrite) string {
+	if w.condition.requires(func(test condition) bool { return l.administers(test, nil) }) {
+		return ""
+	}
+	table := tableOf(w.entity)
+	holdsRoles := peopleTable.MatchString(table)
+	for _, r := range l.reads[table] {
+		if r.parent && (w.operation == "insert" || w.isPersonal) {
+			continue // users may create a resource, and share one that is theirs
+		}
+		holdsRoles = true
+		if action := l.unrestricted(w, r); action != "" {
+			return fmt.Sprintf("clients can %s %s, which %s reads to decide access", action, w.entity.From, r.reader)
+		}
+	}
+	for _, column := range w.inputs {
+		if holdsRoles && privilege.MatchString(column) && l.free(w, column) {
+			return fmt.Sprintf("clients can set any %s in %s, and so promote themselves", column, w.entity.From)
+		}
+	}
+	return ""
+}
+
+// unrestricted returns what a write lets any client do to the rows of a subquery, or "".
+func (l *linter) unrestricted(w ruledWrite, r read) string {
+	if r.onlyDenies && (w.operation == "insert" || w.concernsOthers(r)) {
+		return "" // Users may block others, and lift their own blocks.
+	}
+	for _, column := range w.inputs {
+		if r.columns.mentions(column) && l.free(w, column) {
+			return "set any " + column + " in"
+		}
+	}
+	switch {
+	case w.operation == "delete" && (r.negated || !w.isPersonal):
+		return "delete from"
+	case w.operation == "insert" && !r.negated && !r.columns.mentions("id") && !slices.ContainsFunc(slices.Concat(w.inputs, w.claims), r.columns.mentions):
+		return "add themselves to"
+	}
+	return ""
+}
+
+// concernsOthers reports whether a write reaches only rows that have its user in another column
+// than a subquery looks for, as with blocker_id in the write and blocked_id in the subquery.
+func (w ruledWrite) concernsOthers(r read) bool {
+	isOther := func(column string) bool { return !slices.Contains(r.users, column) }
+	return len(r.users) > 0 && slices.ContainsFunc(ownerColumns(w.rules...), isOther)
+}
