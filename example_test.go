@@ -40,7 +40,7 @@ func Example() {
 		}),
 		node.Entity(tidewire.Entity{
 			Name: "task", From: "tasks",
-			Visible: "project_id IN VISIBLE project", Writable: []string{"title"},
+			Visible: "project_id IN VISIBLE project", Write: "TRUE", Writable: []string{"title"},
 		}),
 		node.Query(tidewire.Query{
 			Name: "tasks", Guard: tidewire.Authenticated,

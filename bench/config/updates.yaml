@@ -6,6 +6,7 @@ entities:
   - name: issue
     from: issue
     visible: project_id IN VISIBLE project
+    write: "TRUE"
     writable: [points]
 queries:
   - {name: newest, entity: issue, where: project_id = $p, order: id DESC, limit: 50, guard: authenticated}

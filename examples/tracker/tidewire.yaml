@@ -26,8 +26,9 @@ entities:
   - name: issue
     from: issues
     visible: project_id IN VISIBLE project
+    write: "TRUE"
     writable: [project_id, title, body, state, priority, assignee_id]
-  - {name: tag, from: issue_labels, visible: issue_id IN VISIBLE issue}
+  - {name: tag, from: issue_labels, visible: issue_id IN VISIBLE issue, write: "TRUE"}
   - {name: comment, from: comments, visible: issue_id IN VISIBLE issue, writable: [issue_id, body]}
   - {name: visit, from: visits, visible: user_id = $actor.id, write: issue_id IN VISIBLE issue, writable: [issue_id, seen]}
 

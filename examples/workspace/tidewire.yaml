@@ -35,6 +35,7 @@ entities:
   - name: link
     from: links
     visible: conversation_id IN WRITABLE conversation AND expires_at > $now
+    write: "TRUE"
     writable: [conversation_id, expires_at]
   - name: marker
     from: markers

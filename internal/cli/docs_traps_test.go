@@ -10,7 +10,7 @@ import (
 // trapsSchema has the tables of the security guide.
 const trapsSchema = `CREATE TABLE projects (id integer PRIMARY KEY, owner_id text);
 	CREATE TABLE tasks (id integer PRIMARY KEY, project_id integer REFERENCES projects,
-		parent_id integer REFERENCES tasks, author text);
+		parent_id integer, author text);
 	CREATE TABLE staff (id bigint PRIMARY KEY, org text, name text, salary integer, notes text)`
 
 const (
@@ -36,12 +36,6 @@ var traps = map[string]string{
 	"Exceptions that you have declared": `
 entities: [{name: person, from: staff, visible: "TRUE", write: "TRUE"}]
 mutations: [{name: remove, entity: person, delete: true, guard: authenticated}]`,
-	"Every member may write": `
-entities: [{name: task, from: tasks, visible: project_id IN (SELECT id FROM projects WHERE owner_id = $actor.id)}]
-mutations: [{name: detach, entity: task, update: {parent_id: null}, guard: authenticated}]`,
-	"A guard can replace the write rule": `
-entities: [{name: person, from: staff, visible: "TRUE"}]
-mutations: [{name: remove, entity: person, delete: true, guard: actor.claims.role == "editor"}]`,
 	"Your own code skips the rules": ownProjects + `
 mutations: [{name: remove, call: /remove, guard: authenticated}]
 app: {url: APP_URL, secret: app-secret-0123456789}`,
@@ -51,7 +45,7 @@ durable_streams: [{pattern: "project.{id}", guard: authenticated, write: false}]
 	"New columns are not hidden": `
 entities: [{name: person, from: staff, visible: org = $actor.org, hide: [salary]}]
 queries: [{name: people, entity: person, guard: authenticated}]`,
-	"A foreign key can point at a hidden row": movableTasks + attachTask + taskList,
+	"An undeclared reference can point at a hidden row": movableTasks + attachTask + taskList,
 	"Computed values reach every caller": payroll + `
 mutations:
   - name: rename
@@ -90,7 +84,7 @@ func TestNoFindingReportsATrapOfTheSecurityGuide(t *testing.T) {
 	}
 }
 
-// These are the two cases in which the guide says that the server demands a test.
+// In these two cases the server demands a test, although the column has no foreign key.
 func TestUncheckedForeignKeyIsRefusedIfItLeadsToAnEntity(t *testing.T) {
 	t.Parallel()
 	base := newWriteBed(t, "sqlite", trapsSchema).config + movableTasks

@@ -25,7 +25,7 @@ func TestDoctorDeclaresWhatAServerDeclares(t *testing.T) {
 	path, _ := sqliteFile(t, cardsDDL)
 	good := "database: sqlite:" + path + `
 entities:
-  - {name: card, from: cards, visible: org = $actor.org, hide: [secret]}
+  - {name: card, from: cards, visible: org = $actor.org, hide: [secret], write: "TRUE"}
 queries:
   - {name: all, entity: card, guard: public}
   - {name: ten, entity: card, order: title, limit: 10, guard: public}

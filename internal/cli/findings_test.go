@@ -23,6 +23,7 @@ const mistakenDeclarations = `entities:
     from: staff
     hide: [salary]
     visible: ends > $now.ms AND team_id IN (SELECT team_id FROM members WHERE user_id = $actor.id)
+    write: "TRUE"
   - {name: page, from: pages, visible: "TRUE"}
 queries:
   - {name: paid, entity: person, where: salary = $amount, guard: public}

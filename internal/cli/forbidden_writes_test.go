@@ -379,7 +379,7 @@ func TestHiddenValueDoesNotFailTheRuleOfAWrite(t *testing.T) {
 			CREATE TABLE cards (id integer PRIMARY KEY, org integer, meta `+document+`);
 			INSERT INTO staff VALUES (1, 'user1', 1); INSERT INTO cards VALUES (1, 1, '{"n":1}'), (2, 2, '`+invalid+`')`)
 		b.node = serve(t, b.config+`entities:
-  - {name: card, from: cards, visible: "(meta->>'n')::int > 0 AND org IN (SELECT org FROM staff WHERE who = $actor.id)"}
+  - {name: card, from: cards, visible: "(meta->>'n')::int > 0 AND org IN (SELECT org FROM staff WHERE who = $actor.id)", write: "TRUE"}
 mutations: [{name: drop, entity: card, delete: true, guard: public}]`, nil)
 		if hidden, missing := b.write(1, "drop", `{"id":2}`), b.write(1, "drop", `{"id":3}`); hidden != missing {
 			t.Errorf("a hidden row gives %s, and a missing one %s", hidden, missing)

@@ -34,10 +34,12 @@ entities:
     visible: project_id IN VISIBLE project
     update: (meta->>'n')::int < 8
     hide: [secret]
+    write: "TRUE"
     writable: [project_id, code, score, meta]
   - name: comment
     from: comments
     visible: task_id IN VISIBLE task AND (only_for IS NULL OR only_for = $actor.id)
+    write: "TRUE"
     writable: [task_id, body]
     strict: true
   - {name: file, from: files, visible: project_id IN SET mine, writable: [project_id, code]}

@@ -83,7 +83,7 @@ func TestTypesDescribeOptimisticRows(t *testing.T) {
 	}
 	conf := writeConfig(t, "database: "+url+`
 entities:
-  - {name: issue, from: issues, visible: org = $actor.o.id, writable: [title, meta]}
+  - {name: issue, from: issues, visible: org = $actor.o.id, write: "TRUE", writable: [title, meta]}
   - {name: comment, from: comments, writable: [issueId]}
 queries:
   - {name: issues, entity: issue, columns: [number, title, state], where: $state IS NULL OR state = $state, input: [{name: state, optional: true}], guard: public}

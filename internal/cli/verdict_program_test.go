@@ -23,17 +23,17 @@ import (
 )
 
 func decodeConfig(text string) config.Config {
-	return must(config.Decode([]byte(text), func(string) string { return "" }, nil))
+	return orPanic(config.Decode([]byte(text), func(string) string { return "" }, nil))
 }
 
 // inGo copies the fields of a declaration that have the same names, except the given ones.
 func inGo[T any](declaration any, except ...string) (converted T) {
 	var fields map[string]any
-	orPanic(json.Unmarshal(must(json.Marshal(declaration)), &fields))
+	orPanic(0, json.Unmarshal(orPanic(json.Marshal(declaration)), &fields))
 	for _, name := range append(except, "Guard", "Policy") {
 		delete(fields, name)
 	}
-	orPanic(json.Unmarshal(must(json.Marshal(fields)), &converted))
+	orPanic(0, json.Unmarshal(orPanic(json.Marshal(fields)), &converted))
 	return converted
 }
 
@@ -90,9 +90,11 @@ func runProgram(t *testing.T, text string) error {
 	t.Helper()
 	cfg, quiet := decodeConfig(text), slog.New(slog.DiscardHandler)
 	db, closeDB, err := server.OpenDatabase(t.Context(), cfg, quiet)
-	orPanic(err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	defer closeDB()
-	n := must(tidewire.New(tidewire.Options{Database: db, Logger: quiet, DrainWindow: -1}))
+	n := orPanic(tidewire.New(tidewire.Options{Database: db, Logger: quiet, DrainWindow: -1}))
 	if err := declareInGo(n, cfg); err != nil {
 		return err
 	}
@@ -111,13 +113,13 @@ func runProgram(t *testing.T, text string) error {
 // withAppended returns declarations in which the visible of each entity ends in a further test.
 func withAppended(base, declarations, test string) string {
 	var lists map[string][]map[string]any
-	orPanic(yaml.Unmarshal([]byte(declarations), &lists))
+	orPanic(0, yaml.Unmarshal([]byte(declarations), &lists))
 	for _, e := range lists["entities"] {
 		if visible, given := e["visible"].(string); given {
 			e["visible"] = visible + test
 		}
 	}
-	return base + string(must(yaml.Marshal(lists)))
+	return base + string(orPanic(yaml.Marshal(lists)))
 }
 
 // A test that only keeps some users out lets every stranger pass, so it must excuse no slip.

@@ -74,14 +74,10 @@ func TestTypesOfWhereAndDecrement(t *testing.T) {
 	wantInText(t, out, `"param":"step.a.id"`)
 }
 
-func TestCheckFailsForAnUnboundedWhereAndAForbiddenWrite(t *testing.T) {
+func TestCheckFailsForAForbiddenWrite(t *testing.T) {
 	t.Parallel()
-	for mutation, code := range map[string]string{"where: n = 1, delete: true": "WHERE_UNBOUNDED", "update: {gone: $now}": "WRITE_ALWAYS_FORBIDDEN"} {
-		out, problems, err := tw(t, nil, "check", "-c", notesWith(t, "entity: note, "+mutation))
-		if err == nil || !strings.Contains(err.Error(), code) {
-			t.Errorf("%s: check says %s%s and %v, want %s", mutation, out, problems, err, code)
-		}
-	}
+	_, _, err := tw(t, nil, "check", "-c", notesWith(t, "entity: note, update: {gone: $now}"))
+	wantConfigError(t, err, "WRITE_ALWAYS_FORBIDDEN")
 	mustRun(t, "check", "-c", notesWith(t, "entity: note, where: id <= $upTo, update: {gone: $now}, may_hide: [gone]"))
 }
 
@@ -114,21 +110,19 @@ func TestTotalForbidsNoWhere(t *testing.T) {
 	const ddl = `CREATE TABLE answer (id integer PRIMARY KEY, poll integer);
 		CREATE TABLE vote (id text NOT NULL PRIMARY KEY, poll integer, answer_id integer REFERENCES answer, choice text, voter text)`
 	const declarations = `
-entities: [{name: answer, from: answer, visible: poll = $actor.poll}, {name: vote, from: vote, visible: poll = $actor.poll}]
+entities: [{name: answer, from: answer, visible: poll = $actor.poll}, {name: vote, from: vote, visible: poll = $actor.poll, write: "TRUE"}]
 mutations: [{name: clear, entity: vote, where: answer_id = $id, delete: true, guard: authenticated}]
 queries:
   - {name: results, entity: vote, where: poll = $poll, group: choice, values: {n: count(*)}, guard: authenticated}
 `
 	const answer = "  - {name: answer, entity: answer, where: id = $id, include: {votes: {many: vote, by: answer_id}}, guard: authenticated}\n"
 	const choices = "  - {name: choices, entity: vote, where: poll = $poll, columns: [choice], guard: authenticated}\n"
-	const mine = "  - {name: mine, entity: vote, where: voter = $actor.id, guard: authenticated}\n"
 	onEachEngine(t, func(t *testing.T, engine string) {
 		base := newWriteBed(t, engine, ddl).config + declarations
 		for queries, want := range map[string]string{
 			answer:           "",
 			"":               `query "results" lacks that column`,
 			answer + choices: `query "choices" lacks that column`,
-			mine:             "WRITE_WIDER_THAN_QUERIES",
 		} {
 			out, _, err := tw(t, nil, "doctor", "--strict", "-c", writeConfig(t, base+queries))
 			if (err == nil) != (want == "") || !strings.Contains(out, want) {

@@ -26,7 +26,7 @@ func membershipYAML(t *testing.T, taskOptions string) string {
 		t.Fatal(err)
 	}
 	return string(regexp.MustCompile("(?m)^rules:[^`]*").Find(guide)) + taskOptions + `
-  - {name: peer, from: members, visible: member(project_id), writable: [project_id, user_id]}
+  - {name: peer, from: members, visible: member(project_id), write: "TRUE", writable: [project_id, user_id]}
 queries:
   - {name: tasks, entity: task, columns: [title], guard: public}
   - {name: projects, entity: project, guard: public}

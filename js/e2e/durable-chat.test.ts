@@ -142,7 +142,7 @@ auth: {jwt: {secret: ${SECRET}}}
 backend_keys: [{name: app, key: ${KEY}}]
 allowed_origins: ['${urlOf(app)}']
 entities:
-  - {name: chat, from: chats, writable: [title], visible: id IN (SELECT chat_id FROM members WHERE user_id = $actor.id)}
+  - {name: chat, from: chats, write: "TRUE", writable: [title], visible: id IN (SELECT chat_id FROM members WHERE user_id = $actor.id)}
   - {name: message, from: messages, visible: chat_id IN VISIBLE chat}
 queries: [{name: chat, entity: chat, where: id = $id, include: {saved: {many: message, by: chat_id, order: id}}, guard: authenticated}]
 mutations: [{name: rename, entity: chat, update: {title: $title}, guard: authenticated}]

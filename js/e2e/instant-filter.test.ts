@@ -31,7 +31,7 @@ entities:
   - {name: list, from: lists}
   - {name: label, from: labels, visible: "TRUE"}
   - {name: note, from: notes, visible: "TRUE"}
-  - {name: card, from: cards, visible: org = $actor.org AND deleted_at IS NULL, writable: [list, pos, title, deleted_at]}
+  - {name: card, from: cards, visible: org = $actor.org AND deleted_at IS NULL, write: "TRUE", writable: [list, pos, title, deleted_at]}
 queries:
   - name: cards
     entity: card

@@ -28,7 +28,7 @@ beforeAll(async () => {
 database: sqlite:${database}
 auth: {jwt: {secret: ${SECRET}}}
 channels: [{pattern: 'room.*', guard: public, write: true}]
-entities: [{name: card, from: cards, visible: org = $actor.org, writable: [title]}]
+entities: [{name: card, from: cards, visible: org = $actor.org, write: "TRUE", writable: [title]}]
 queries: [{name: board, entity: card, order: id, guard: public}]
 mutations:
   - {name: add, entity: card, insert: {title: $title, org: $actor.org}, guard: public}

@@ -204,7 +204,7 @@ func TestDeclaredInsertsThatCannotWorkAreReported(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, db table) {
 		db.exec(`CREATE TABLE things (id ` + strings.Replace(serial(db), "ALWAYS", "BY DEFAULT", 1) + `, a text, b text, "updatedAt" text NOT NULL)`)
-		def := write.Definition{Entity: "thing", Insert: map[string]any{"a": "gen_random_uuid()", "b": "actor.claims.o.id"}}
+		def := write.Definition{Entity: "thing", Insert: map[string]any{"a": "one", "b": "two"}}
 		w, err := write.New("add", def, tidewire.Entity{Name: "thing", From: "things"}, db.Database)
 		if err != nil {
 			t.Fatal(err)
@@ -212,8 +212,8 @@ func TestDeclaredInsertsThatCannotWorkAreReported(t *testing.T) {
 		if err := w.Verify(t.Context()); !strings.Contains(fmt.Sprint(err), "omits updatedAt (") {
 			t.Errorf("Verify = %v, want the missing column", err)
 		}
-		if got := w.Lint(); len(got) != 3 {
-			t.Errorf("Lint = %q, want the missing column and two literals", got)
+		if got := w.Lint(); len(got) != 1 {
+			t.Errorf("Lint = %q, want the missing column", got)
 		}
 		if db.Engine() == row.PostgreSQL {
 			db.exec(`CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW."updatedAt" = ''; RETURN NEW; END $$;

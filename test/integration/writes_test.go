@@ -67,11 +67,15 @@ var cardEntity = tidewire.Entity{
 // ofAcme are clients of one organization.
 func ofAcme(o tidewire.Options, db feed.Database) tidewire.Options {
 	o.Database = db
+	o.Judged = true // Some writes break their rules, to show the rejection.
 	o.Authenticate = func(*http.Request) (*tidewire.Grant, error) {
 		return &tidewire.Grant{Actor: tidewire.Actor{ID: "ann", Claims: map[string]any{"org": "acme"}}}, nil
 	}
 	return o
 }
+
+// unruled lets the statements of a test write past the rules of its entities.
+var unruled = []string{"MUTATION_WITHOUT_RULE"}
 
 func declareWrites(writes map[string]tidewire.Write) func(*tidewire.Node) error {
 	return func(n *tidewire.Node) error {
@@ -79,7 +83,7 @@ func declareWrites(writes map[string]tidewire.Write) func(*tidewire.Node) error 
 			return err
 		}
 		for name, w := range writes {
-			if err := n.Mutation(tidewire.Mutation{Name: name, Guard: tidewire.Public, Write: &w}); err != nil {
+			if err := n.Mutation(tidewire.Mutation{Name: name, Guard: tidewire.Public, Write: &w, Accept: unruled}); err != nil {
 				return err
 			}
 		}

@@ -91,7 +91,8 @@ const (
 )
 
 func documentOf(entity, write string) tidewire.DocumentOptions {
-	return tidewire.DocumentOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: entity, Write: write}, Updates: "edits"}
+	row := &tidewire.RowGuard{Entity: entity, Write: write, Accept: []string{"DOCUMENT_SHARED"}}
+	return tidewire.DocumentOptions{Guard: tidewire.Authenticated, Row: row, Updates: "edits"}
 }
 
 // Verify accepts every backend key.

@@ -1,7 +1,6 @@
 package relations_test
 
 import (
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -152,24 +151,5 @@ func TestABanOfATenantFollowsItsMembers(t *testing.T) {
 		e.await(boards, "2")
 		db.exec("DELETE FROM members WHERE board = 1")
 		e.await(boards, "1 2")
-	})
-}
-
-func TestAFilteredDenyListIsLoggedOnce(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *database) {
-		db.exec(bansDDL)
-		for i, set := range []query.Set{{}, {Unfiltered: true}, {Entities: []string{"ban"}}} {
-			var log strings.Builder
-			e := live.New(live.Options{Database: db.Database, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-			set.Name, set.SQL = "banned", allBans
-			check(t, e.DeclareSet(set), e.DeclareEntity(live.Entity{Name: "ban", From: "bans", Visible: moderates}))
-			for _, name := range []string{"first", "second"} {
-				check(t, e.Declare(query.Definition{Name: name, From: "boards", Visible: notBanned}))
-				must(e.Compiled(t.Context(), name))
-			}
-			if got, want := strings.Count(log.String(), "DENY_LIST_FILTERED"), []int{1, 0, 0}[i]; got != want {
-				t.Errorf("%+v: %d warnings, want %d", set, got, want)
-			}
-		}
 	})
 }

@@ -258,7 +258,7 @@ func TestOtherClaimsAndReloadsAreFollowed(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *app.Database) {
 		n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{}, func(n *tidewire.Node) { declareProjects(t, n, "org = $actor.org") })
 		reload := func(visible string) {
-			next := must(tidewire.New(tidewire.Options{Database: n.feed, Logger: quiet}))
+			next := must(tidewire.New(tidewire.Options{Database: n.feed, Logger: quiet, Judged: true}))
 			declareProjects(t, next, visible)
 			check(t, n.Redeclare(t.Context(), next, func(string) bool { return true }))
 		}

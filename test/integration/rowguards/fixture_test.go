@@ -182,6 +182,7 @@ func start(t testing.TB, db *app.Database, opts tidewire.Options) *node {
 }
 
 func startWith(t testing.TB, db feed.Database, opts tidewire.Options, declare func(*tidewire.Node)) *node {
+	opts.Judged = true // Many tables lack a time of creation, to show how a reused key is noticed.
 	addr := "127.0.0.1:" + testenv.FreePort(t)
 	n := &node{t: t, url: "http://" + addr, feed: &stallable{Database: db}}
 	if opts.Cluster != nil {

@@ -91,7 +91,7 @@ func TestLargeDeletionIsFoundAfterARedeclaration(t *testing.T) {
 	db.Exec(insertProjects(500))
 	n := startWithSmallTransactions(t, db, storeWithOldObjects(t, 1))
 	n.wantRead("ann/acme", logOf(101), "entries")
-	next := must(tidewire.New(tidewire.Options{Database: n.feed, Logger: quiet}))
+	next := must(tidewire.New(tidewire.Options{Database: n.feed, Logger: quiet, Judged: true}))
 	declareProjects(t, next, inOrg)
 	check(t, n.Redeclare(t.Context(), next, nil))
 	db.Exec("DELETE FROM projects")

@@ -57,7 +57,7 @@ func TestRowGuardFromAReloadRecordsTheRowsOfOlderData(t *testing.T) {
 	n := startWith(t, db.Open(app.OpenOptions{}), tidewire.Options{Streams: store}, func(n *tidewire.Node) { declare(n, nil) })
 	n.catchUp()
 	n.mustRequest("PUT", streamPath, `"secret"`)
-	next := must(tidewire.New(tidewire.Options{Database: n.feed, Streams: store, Logger: quiet}))
+	next := must(tidewire.New(tidewire.Options{Database: n.feed, Streams: store, Logger: quiet, Judged: true}))
 	declare(next, &tidewire.RowGuard{Entity: "project"})
 	check(t, n.Redeclare(t.Context(), next, nil))
 	testenv.Eventually(t, "the backfill", func() bool { return countRecords(t, store) == 1 })

@@ -149,6 +149,7 @@ func newWorld(t testing.TB, kind string, through func(url string) string) *world
 func (w *world) newNode(log *slog.Logger) *tidewire.Node {
 	o := tidewire.Options{
 		Database: w.db, Logger: log, DrainWindow: time.Millisecond, Limits: tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000},
+		Judged:  true, // These tests show what rules do, and so many are odd on purpose.
 		Webhook: w.backend.receive,
 		Backend: auth.NewAPIKeys(map[string]auth.Identity{backendKey: {}}),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {

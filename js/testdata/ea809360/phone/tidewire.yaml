@@ -1,5 +1,5 @@
 entities:
-  - {name: task, from: tasks, visible: org = $actor.org, writable: [title, state, priority]}
+  - {name: task, from: tasks, visible: org = $actor.org, write: "TRUE", writable: [title, state, priority]}
   - {name: tag, from: tags, visible: "TRUE"}
 queries:
   - name: tasks

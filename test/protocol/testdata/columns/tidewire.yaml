@@ -3,7 +3,7 @@ database: ${DATABASE_URL}
 log: {level: error}
 auth: {jwt: {secret_env: TIDEWIRE_JWT_SECRET}}
 entities:
-  - {name: person, from: people, visible: org = $actor.org, hide: [token], writable: [name, owner, salary, team, done]}
+  - {name: person, from: people, visible: org = $actor.org, hide: [token], write: "TRUE", writable: [name, owner, salary, team, done]}
   - {name: team, from: teams, visible: boss = $actor.id}
 # Each query admits ann to other columns, and in another way.
 queries:

@@ -8,7 +8,7 @@ backend_keys: [{name: backend, key_env: BACKEND_KEY}]
 documents:
   - {pattern: "card.{id}", guard: authenticated, row: {entity: card, write: "TRUE", never_reused: true}, updates: edits, min_editor_version: 2}
 entities:
-  - {name: card, from: cards, visible: org = $actor.org AND trashed = 0, writable: [title, lane, stock]}
+  - {name: card, from: cards, visible: org = $actor.org AND trashed = 0, write: "TRUE", writable: [title, lane, stock]}
 queries:
   - {name: cards, entity: card, order: id, guard: authenticated}
 mutations:

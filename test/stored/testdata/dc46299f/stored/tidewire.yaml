@@ -17,7 +17,7 @@ documents:
   - {pattern: "page.{id}", guard: authenticated, row: {entity: project, write: "TRUE"}, updates: edits}
 entities:
   - {name: project, from: projects, visible: id IN (SELECT project_id FROM members WHERE user_id = $actor.id)}
-  - {name: card, from: cards, visible: org = $actor.org, writable: [title]}
+  - {name: card, from: cards, visible: org = $actor.org, write: "TRUE", writable: [title]}
 mutations:
   - {name: addCard, entity: card, insert: {id: $id, title: $title, org: $actor.org}, webhooks: [committed], guard: authenticated}
   - {name: editCard, entity: card, update: {title: $title}, webhooks: [committed], guard: authenticated}
