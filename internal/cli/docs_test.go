@@ -223,7 +223,7 @@ func (e example) whole(database string) (yamls []string) {
 		text = membership + strings.TrimPrefix(text, "entities:\n")
 	}
 	if strings.Contains(text, "VISIBLE chat") && !strings.Contains(text, "from: chats") {
-		text = strings.Replace(text, "entities:\n", "entities:\n  - {name: chat, from: chats, visible: id = $actor.chat}\n", 1)
+		text = strings.Replace(text, "entities:\n", "entities:\n  - {name: chat, from: chats, visible: id = $actor.chat, write: 'TRUE'}\n", 1)
 	}
 	if (strings.Contains(text, "queries:") || strings.Contains(text, "entities:") || strings.Contains(text, "mutations:")) && !strings.Contains(text, "database:") {
 		text = "database: " + database + "\n" + text

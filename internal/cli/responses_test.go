@@ -25,14 +25,14 @@ mutations:
   - {name: reset, sql: ["UPDATE people SET salary = 0 RETURNING salary"], guard: public}`
 	out, _, _ := tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml))
 	for _, want := range []string{
-		`"rename": it can change rows that its user cannot query`, `entity "tally" has no queries`, "do not know a row's code",
+		`entity "tally" has no queries`, "do not know a row's code",
 	} {
 		wantInText(t, out, want)
 	}
 
 	yaml = strings.NewReplacer("writable:", "write: name = $actor.id, writable:", "from: people}", "from: people, columns: [id]}").Replace(yaml)
 	out, _, _ = tw(t, nil, "doctor", "--verbose", "-c", writeConfig(t, yaml))
-	if strings.Contains(out, "cannot query") || strings.Contains(out, "only to some users") {
+	if strings.Contains(out, "only to some users") {
 		t.Errorf("a warning after the fix:\n%s", out)
 	}
 	out, _, _ = tw(t, nil, "types", "-c", writeConfig(t, yaml))

@@ -16,7 +16,7 @@ const guardedTables = `CREATE TABLE projects (id INTEGER PRIMARY KEY, owner_id T
 func guardedConfig(path, row string) string {
 	return "database: sqlite:" + path + `
 entities:
-  - {name: project, from: projects, visible: id IN (SELECT project_id FROM members WHERE user_id = $actor.id)}
+  - {name: project, from: projects, visible: id IN (SELECT project_id FROM members WHERE user_id = $actor.id), write: "TRUE"}
   - {name: team, from: teams, visible: "TRUE"}
 channels:
   - pattern: project.{id}

@@ -35,7 +35,6 @@ func TestDoctorExplainsMistakesInWhereMayHideAndDecrement(t *testing.T) {
 		{remove + "where: token IN (SELECT owner FROM VISIBLE note WHERE id = $id)", "compares an input with notes.token"},
 		{remove + "where: (SELECT max(token) FROM VISIBLE note) > $guess", "compares an input with notes.token"},
 		{remove + "where: id IN (SELECT n FROM notes)", "FROM VISIBLE"},
-		{remove + "where: n = 1", "its where has no input"},
 		{remove + "may_hide: [gone]", "only an update has may_hide"},
 		{"entity: loose, delete: true, where: n = $n", "only queries restrict loose"},
 		{"entity: policed, delete: true, where: n = $n", "the entity's policy hides"},

@@ -91,8 +91,7 @@ const (
 )
 
 func documentOf(entity, write string) tidewire.DocumentOptions {
-	row := &tidewire.RowGuard{Entity: entity, Write: write, Accept: []string{"DOCUMENT_SHARED"}}
-	return tidewire.DocumentOptions{Guard: tidewire.Authenticated, Row: row, Updates: "edits"}
+	return tidewire.DocumentOptions{Guard: tidewire.Authenticated, Row: &tidewire.RowGuard{Entity: entity, Write: write}, Updates: "edits"}
 }
 
 // Verify accepts every backend key.
@@ -102,6 +101,7 @@ func (s *site) Verify(context.Context, string) (auth.Identity, error) {
 
 func (s *site) declare(all declarations) *tidewire.Node {
 	n := app.NewNode(s.t, tidewire.Options{
+		Judged:   true, // The patterns share tables on purpose, and the pages have no time of creation.
 		Database: s.db, Backend: s, Webhook: s.webhook, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			name, _ := auth.Token(r)

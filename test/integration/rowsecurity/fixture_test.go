@@ -185,6 +185,7 @@ func (s *server) declare(decl declarations, log *slog.Logger) *tidewire.Node {
 		receiver = s.receive
 	}
 	n := app.NewNode(s.t, tidewire.Options{
+		Judged:   true, // Many rules are odd on purpose.
 		Database: s.db, RowSecurity: decl.options, Logger: log, DrainWindow: time.Millisecond,
 		Limits:  tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000, ResultBytes: decl.resultBytes},
 		Webhook: receiver,

@@ -140,7 +140,7 @@ func TestRequireGuardsFunctionsAndCalls(t *testing.T) {
 func TestCanOverHTTPAsksThePolicyAndRejectsBadQuestions(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, onSQLite, nil)
-	check(w.node.Entity(tidewire.Entity{Name: "open", From: "tickets", Policy: func(_ json.RawMessage, r live.PolicyRow) (bool, error) {
+	check(w.node.Entity(tidewire.Entity{Name: "open", From: "tickets", Write: "TRUE", Policy: func(_ json.RawMessage, r live.PolicyRow) (bool, error) {
 		locked, _ := r.Value("locked")
 		return locked.Int() == 0, nil
 	}}))

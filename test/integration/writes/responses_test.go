@@ -58,7 +58,7 @@ func (w *world) openEntity(e tidewire.Entity) tidewire.Entity {
 
 // serveStaff replaces the node by one with a query that shows salaries.
 func (w *world) serveStaff(payroll tidewire.Query) {
-	o := tidewire.Options{Database: w.db, Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
+	o := tidewire.Options{Database: w.db, Judged: true, Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 		return &tidewire.Grant{Actor: tidewire.Actor{ID: r.Header.Get("X-User")}}, nil
 	}}
 	o.Limits = tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000}

@@ -35,6 +35,7 @@ const (
 // serveEmpty replaces the node by one without declarations.
 func (w *world) serveEmpty() {
 	w.node = app.NewNode(w.t, tidewire.Options{
+		Judged:   true, // Many rules are odd on purpose.
 		Database: w.db, Logger: slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Limits: tidewire.Limits{FramesPerSecond: 100_000, FrameBurst: 10_000},
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {

@@ -94,7 +94,7 @@ func TestNodeDoesNotStartWithoutTheGrantForALock(t *testing.T) {
 		u.User = url.User("no_locks")
 		return u.String()
 	}
-	w.node = app.NewNode(t, tidewire.Options{Database: w.sql.Open(app.OpenOptions{Through: asRole})})
+	w.node = app.NewNode(t, tidewire.Options{Database: w.sql.Open(app.OpenOptions{Through: asRole}), Judged: true})
 	const inOrg = "org IN (SELECT id FROM orgs)"
 	check(w.node.Entity(tidewire.Entity{Name: "crew", From: "crew", Visible: inOrg, Write: ownsOrg}))
 	w.declare(tidewire.Write{Entity: "crew", Delete: true})
