@@ -22,7 +22,7 @@ import (
 
 // setByNode lists the fields of private structs that a program has no reason to set.
 var setByNode = []string{
-	"EntityVisible", "Generated", "GuardInputs", "GuardIsPublic", "Implicit", "NeedsRules",
+	"EntityVisible", "Generated", "GuardInputs", "GuardIsPublic", "Implicit", "Judged", "NeedsRules",
 }
 
 // implementations has a value for each interface that a declaration can hold.
@@ -135,17 +135,24 @@ func newCards(t *testing.T) Database {
 
 func TestOnlyPublicOpensATableWithoutARule(t *testing.T) {
 	t.Parallel()
-	n, err := New(Options{Database: newCards(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := newCards(t)
 	for name, guard := range map[string]Guard{
 		"public":   Public,
 		"signedIn": Authenticated,
 		"own":      func(context.Context, Access) error { return nil },
 	} {
-		err := n.Query(Query{Name: name, From: "cards", Guard: guard})
-		if (err == nil) != (name == "public") {
+		n, err := New(Options{Database: db})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Query(Query{Name: name, From: "cards", Guard: guard}); err != nil {
+			t.Fatal(err)
+		}
+		empty, err := New(Options{Database: db})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := empty.Redeclare(t.Context(), n, nil); (err == nil) != (name == "public") {
 			t.Errorf("query %s: %v", name, err)
 		}
 	}

@@ -54,16 +54,16 @@ var clockMembers = regexp.MustCompile(`,?"(now|retry\w*)":\d+`)
 
 // ruleForms all say that a user may write the rows of their own organization.
 var ruleForms = []struct{ name, yaml string }{
-	{"plain", "visible: org = $actor.org"},
-	{"subquery", "visible: org IN (SELECT org FROM staff WHERE who = $actor.id)"},
+	{"plain", `visible: org = $actor.org, write: "TRUE"`},
+	{"subquery", `visible: org IN (SELECT org FROM staff WHERE who = $actor.id), write: "TRUE"`},
 	{"policy", `policy: row.org == actor.claims.org, write: "TRUE"`},
 	{"write", "write: org = $actor.org"},
 	{"operation", "insert: org = $actor.org, update: org = $actor.org, delete: org = $actor.org"},
-	{"inherited", "visible: org IN VISIBLE org"},
-	{"named", "visible: works(org)"},
-	{"set", "visible: org IN SET mine"},
-	{"strict", "visible: works(org), strict: true"},
-	{"counted", `visible: "(SELECT count(*) FROM staff s WHERE s.org = items.org AND who = $actor.id) > 0", strict: true`},
+	{"inherited", `visible: org IN VISIBLE org, write: "TRUE"`},
+	{"named", `visible: works(org), write: "TRUE"`},
+	{"set", `visible: org IN SET mine, write: "TRUE"`},
+	{"strict", `visible: works(org), strict: true, write: "TRUE"`},
+	{"counted", `visible: "(SELECT count(*) FROM staff s WHERE s.org = items.org AND who = $actor.id) > 0", strict: true, write: "TRUE"`},
 }
 
 // writeFaults are inputs for which the statement fails. Organization 1 has the code "taken".

@@ -19,7 +19,7 @@ func TestReloadChangesRulesOnOpenConnections(t *testing.T) {
 	const ddl = `CREATE TABLE memos (id integer PRIMARY KEY, body text); INSERT INTO memos VALUES (1, 'a'), (2, 'b'); CREATE TABLE shares (id integer PRIMARY KEY, who text)`
 	onBothDatabases(t, ddl, func(t *testing.T, config string, sql func(string)) {
 		config += `addr: 127.0.0.1:0
-entities: [{name: memo, from: memos, visible: id > 0, writable: [body]}]
+entities: [{name: memo, from: memos, visible: id > 0, write: "TRUE", writable: [body]}]
 mutations: [{name: edit, entity: memo, update: {body: $body}, guard: public}]
 queries:
   - {name: memos, entity: memo, guard: authenticated}

@@ -128,7 +128,7 @@ func TestFileAndProgramRefuseTheSameMistakesWithABlockListToo(t *testing.T) {
 	for _, m := range slips {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
-			base := "addr: 127.0.0.1:0\n" + newWriteBed(t, "sqlite", verdictSchema).config
+			base := "addr: 127.0.0.1:0\n" + newWriteBed(t, "sqlite", slipSchema("sqlite")).config
 			for _, test := range []string{"", " AND id NOT IN (SELECT author FROM blocks WHERE user_id = $actor.id)", " AND id <> $actor.id"} {
 				text := withAppended(base, m.declarations(), test)
 				wantConfigError(t, refusalOf(t, "serve", "-c", writeConfig(t, text)), m.says...)

@@ -22,8 +22,17 @@ const verdictSchema = `CREATE TABLE workspaces (id integer PRIMARY KEY);
 	CREATE TABLE tasks (id integer PRIMARY KEY, team_id integer REFERENCES teams, author integer REFERENCES users,
 		parent_id integer REFERENCES tasks, dir_id integer REFERENCES boards, done boolean);
 	CREATE TABLE blocks (author integer, user_id integer, PRIMARY KEY (author, user_id));
-	CREATE TABLE edits (id serial PRIMARY KEY, board_id integer NOT NULL REFERENCES boards ON DELETE CASCADE, data bytea NOT NULL);
 	CREATE VIEW all_notes AS SELECT id FROM notes`
+
+// slipSchema adds the table of a document's edits, whose types depend on the engine.
+func slipSchema(engine string) string {
+	key, data := "serial", "bytea"
+	if engine == "sqlite" {
+		key, data = "integer", "blob"
+	}
+	const edits = "; CREATE TABLE edits (id %s PRIMARY KEY, board_id integer NOT NULL REFERENCES boards ON DELETE CASCADE, data %s NOT NULL)"
+	return verdictSchema + fmt.Sprintf(edits, key, data)
+}
 
 // slip is a configuration that must not serve.
 type slip struct {
@@ -237,7 +246,7 @@ func refusalOf(t *testing.T, args ...string) error {
 // Each command names the line and the words to write. Only check passes what needs the database.
 func TestEveryCommandRefusesTheSameMistakes(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, engine string) {
-		base := "addr: 127.0.0.1:0\n" + newWriteBed(t, engine, verdictSchema).config
+		base := "addr: 127.0.0.1:0\n" + newWriteBed(t, engine, slipSchema(engine)).config
 		for _, m := range slips {
 			if engine != "sqlite" && !m.inDatabase {
 				continue

@@ -12,7 +12,7 @@ import (
 )
 
 func serve(t *testing.T, db *database) *app.Server {
-	return app.Start(t, tidewire.Options{Database: db.Database, Limits: tidewire.Limits{QueueMessages: 4096}})
+	return app.Start(t, tidewire.Options{Database: db.Database, Judged: true, Limits: tidewire.Limits{QueueMessages: 4096}})
 }
 
 // The Go client treats rows as opaque JSON, and verifies their checksum.

@@ -38,6 +38,7 @@ type pipedNode struct {
 func startPiped(t testing.TB, db *database, limits tidewire.Limits) *pipedNode {
 	n := &pipedNode{t: t, accepts: make(chan net.Conn)}
 	n.Node = app.NewNode(t, tidewire.Options{
+		Judged:   true, // Many rules are odd on purpose.
 		Database: db.Database, Logger: slog.New(slog.NewTextHandler(n, nil)), Limits: limits, WriteTimeout: testenv.Patience,
 		Authenticate: func(r *http.Request) (*tidewire.Grant, error) {
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")}}, nil
