@@ -1,6 +1,10 @@
 package config
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/node/declared"
+)
 
 // Writes has the keys that say whether clients write to a channel, an object or a stream.
 type Writes struct {
@@ -34,7 +38,7 @@ func (c *Config) Writes() (all []Writes) {
 // IsUnstated reports whether only the default keeps clients from writing.
 func (w Writes) IsUnstated() bool {
 	switch strings.TrimSpace(w.guard) {
-	case ByApp, "readonly", "false":
+	case declared.ByApp, "readonly", "false":
 		return false
 	}
 	return w.write == nil && w.publish == "" && !w.hasRow
@@ -46,7 +50,7 @@ func ClientsWrite(write *bool, guard string) bool {
 	if write != nil {
 		return *write
 	}
-	return strings.TrimSpace(guard) == ByApp
+	return strings.TrimSpace(guard) == declared.ByApp
 }
 
 // checkWrites refuses a write: false that another key would overrule.
