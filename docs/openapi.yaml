@@ -563,7 +563,8 @@ paths:
       summary: Ask what a user may do with a record
       description: >
         Answers by the entity's rules and policy, and by PostgreSQL's policies. A missing record gives false,
-        like a hidden one.
+        like a hidden one. So does an update or a delete without a write rule, unless the entity shows each row
+        only to its owner.
       operationId: can
       security: [{key: []}]
       parameters:

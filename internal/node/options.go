@@ -65,9 +65,9 @@ type Options struct {
 
 	Reload    func(ctx context.Context) error
 	Profiling bool
-	// Judged means that the caller asks package verdict itself, so the node does not. A server does,
-	// because only its file shows what a guard in CEL tests, and has the lines for the errors.
-	// Tests of what odd rules do set it too.
+	// Judged means that the caller asks package verdict itself, so the node does not. A server
+	// does, because only its file shows what a guard in CEL tests, and has the lines for the
+	// errors. Tests of what odd rules do set it too.
 	Judged bool
 
 	Name                string
