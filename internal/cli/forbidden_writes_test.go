@@ -115,8 +115,8 @@ entities:
 	for _, form := range append(ruleForms, struct{ name, yaml string }{"open", "strict: false"}) {
 		entities += fmt.Sprintf("  - {name: %s, from: items, writable: [%s, code, ref, qty], %s}\n", form.name, orgColumn, form.yaml)
 		mutations += strings.NewReplacer("FORM", form.name, "COLUMNS", orgColumn+": $org, code: $code, ref: $ref, qty: $qty").Replace(`
-  - {name: FORM.insert, entity: FORM, insert: {id: $id, COLUMNS}, guard: public}
-  - {name: FORM.update, entity: FORM, update: {COLUMNS}, guard: public}
+  - {name: FORM.insert, entity: FORM, insert: {id: $id, COLUMNS}, guard: public, accept: REFERENCE_UNCHECKED}
+  - {name: FORM.update, entity: FORM, update: {COLUMNS}, guard: public, accept: REFERENCE_UNCHECKED}
   - {name: FORM.delete, entity: FORM, delete: true, guard: public}
 `)
 	}

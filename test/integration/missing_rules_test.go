@@ -77,7 +77,7 @@ func TestProgramCannotGetAroundTheVerdict(t *testing.T) {
 	_, err := idle.Mutate(t.Context(), tidewire.Actor{ID: "bob"}, "remove", map[string]int{"id": 1}, tidewire.MutateOptions{})
 	wantRefusal("Mutate", err)
 	response := httptest.NewRecorder()
-	idle.ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/v1/mutations/remove", strings.NewReader(`{"id":1}`)))
+	idle.ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/v1/mutations/remove", strings.NewReader(`{"input":{"id":1}}`)))
 	if body := response.Body.String(); !strings.Contains(body, "CONFIG_INVALID") || strings.Contains(body, "board") {
 		t.Errorf("a request got %s, want a refusal without the rules", body)
 	}
