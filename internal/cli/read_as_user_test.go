@@ -69,4 +69,24 @@ channels:
 			t.Errorf("%s for %q = %.150s, want %s", c.path, c.actor, body, c.want)
 		}
 	}
+	for _, c := range []struct {
+		path, parameters string
+		want             int
+	}{
+		{"queries/managers", "?actor=" + url.QueryEscape(eve), http.StatusForbidden},
+		{"queries/staff", "?actor=", http.StatusForbidden},
+		{"queries/staff", "?actor=" + url.QueryEscape(eve), http.StatusOK},
+		{"queries/managers", "", http.StatusOK},
+	} {
+		request, _ := http.NewRequestWithContext(t.Context(), "GET", s.url+"/v1/"+c.path+"/events"+c.parameters, nil)
+		request.Header.Set("Authorization", "Bearer "+reloadKey)
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = response.Body.Close()
+		if response.StatusCode != c.want {
+			t.Errorf("the events of %s%s = %d, want %d", c.path, c.parameters, response.StatusCode, c.want)
+		}
+	}
 }

@@ -85,7 +85,8 @@ func (sv server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	defer watcher.Wait()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	if access.Trusted(stream.Session.Actor()) {
+	hasBackendKey := access.Trusted(stream.Session.Actor()) || r.URL.Query().Has("actor")
+	if hasBackendKey {
 		watcher.Go(func() {
 			for tick := time.Tick(keyRecheck); ; {
 				select {
@@ -120,13 +121,12 @@ func (sv server) openEvents(r *http.Request) (*Stream, error) {
 	return stream, nil
 }
 
-// admitEvents accepts a backend key, which bypasses guards, or the credential of a client.
+// admitEvents accepts a backend key or the credential of a client.
 func (sv server) admitEvents(r *http.Request, arrival *clients.Arrival) (*access.Grant, error) {
 	if _, presented := auth.Token(r); presented && sv.Door.Backend != nil {
 		_, err := sv.Admin.Authorize(r)
 		if err == nil {
-			actor, err := actorjson.Parse([]byte(r.URL.Query().Get("actor")))
-			return &access.Grant{Actor: access.Trust(actor), Revoked: func() bool { return sv.Admin.Revoked(r) }}, err
+			return sv.backendGrant(r)
 		}
 		if sv.Door.Authenticate == nil || !errors.Is(err, &wire.Error{Code: wire.CodeAPIKeyRequired}) {
 			return nil, err
@@ -140,4 +140,14 @@ func (sv server) admitEvents(r *http.Request, arrival *clients.Arrival) (*access
 		err = wire.Errorf(wire.CodeSocketUnauthenticated, "the credential has expired")
 	}
 	return grant, err
+}
+
+// backendGrant makes a backend's stream that of the user in ?actor=, who may be anonymous. Without
+// that parameter, the stream bypasses guards.
+func (sv server) backendGrant(r *http.Request) (*access.Grant, error) {
+	actor, err := actorjson.Parse([]byte(r.URL.Query().Get("actor")))
+	if !r.URL.Query().Has("actor") {
+		actor = access.Trust(actor)
+	}
+	return &access.Grant{Actor: actor, Revoked: func() bool { return sv.Admin.Revoked(r) }}, err
 }
