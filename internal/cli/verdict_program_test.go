@@ -171,6 +171,14 @@ var rightSetups = []slip{
 	},
 	{name: "block and unblock", board: notBlocked + ownBlocks, more: blockAndUnblock},
 	{
+		name: "hiding those whom one has blocked", more: blockAndUnblock,
+		board: "visible: shared AND id NOT IN (SELECT user_id FROM blocks WHERE author = $actor.id)" + ownBlocks,
+	},
+	{
+		name: "blocks in both directions", more: blockAndUnblock,
+		board: notBlocked + " AND id NOT IN (SELECT user_id FROM blocks WHERE author = $actor.id)" + ownBlocks,
+	},
+	{
 		name: "block list in a named rule", board: "visible: shared AND NOT isBlocked(id)" + ownBlocks,
 		more: blockAndUnblock + "\nrules: [{name: isBlocked, args: [a], where: $a IN (SELECT author FROM blocks WHERE user_id = $actor.id)}]",
 	},

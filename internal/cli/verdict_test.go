@@ -201,6 +201,11 @@ var slips = []slip{
 		board: notBlocked + also("block, from: blocks, visible: user_id = $actor.id"),
 		more:  "mutations: [{name: unblock, entity: block, delete: true, guard: authenticated}]",
 	},
+	{
+		name: "lifting a block against oneself beside one's own", line: 6, says: []string{"ACCESS_ESCALATION", "delete from blocks"},
+		board: notBlocked + also("block, from: blocks, visible: user_id = $actor.id, insert: author = $actor.id, writable: [user_id]"),
+		more:  blockAndUnblock,
+	},
 	{name: "table of a parent", board: "visible: workspace_id IN (SELECT id FROM workspaces)", line: 3, says: []string{"SUBQUERY_UNFILTERED"}},
 	{
 		name: "value that the rule forbids", board: ownBoards + " AND NOT pinned", line: 5, says: []string{"WRITE_ALWAYS_FORBIDDEN", "may_hide"},

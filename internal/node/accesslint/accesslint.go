@@ -251,7 +251,8 @@ func (l *linter) escalation(m declared.Mutation) (problem, fix string) {
 		e.Update = "(" + cmp.Or(e.Update, e.Write, "TRUE") + "\n) AND (" + e.UpdateCheck + "\n)"
 	}
 	w := l.writeOf(m, e)
-	const format = "limit the %s rule of entity %q to owners or administrators, or restrict or remove what the mutation sets"
+	const format = "limit the %s rule of entity %q to owners or administrators, as in team_id IN WRITABLE team, " +
+		"or restrict or remove what the mutation sets"
 	return l.changedAccess(w), fmt.Sprintf(format, w.operation, e.Name)
 }
 
@@ -280,7 +281,7 @@ func (l *linter) changedAccess(w ruledWrite) string {
 
 // unrestricted returns what a write lets any client do to the rows of a subquery, or "".
 func (l *linter) unrestricted(w ruledWrite, r read) string {
-	if r.onlyDenies && (w.operation == "insert" || w.concernsOthers(r)) {
+	if r.onlyDenies && (w.operation == "insert" || w.concernsOthers(r) || l.undoesOwnInsert(w)) {
 		return "" // Users may block others, and lift their own blocks.
 	}
 	for _, column := range w.inputs {
@@ -302,4 +303,14 @@ func (l *linter) unrestricted(w ruledWrite, r read) string {
 func (w ruledWrite) concernsOthers(r read) bool {
 	isOther := func(column string) bool { return !slices.Contains(r.users, column) }
 	return len(r.users) > 0 && slices.ContainsFunc(ownerColumns(w.rules...), isOther)
+}
+
+// undoesOwnInsert reports whether a write deletes only rows that name its user as their maker: an
+// insert sets their column to $actor.id, as with blocker_id.
+func (l *linter) undoesOwnInsert(w ruledWrite) bool {
+	owners := ownerColumns(w.rules...)
+	return w.operation == "delete" && slices.ContainsFunc(l.openWrites(), func(m declared.Mutation) bool {
+		namesMaker := func(column string) bool { return m.Insert[column] == any(actorID) }
+		return m.Entity == w.entity.Name && slices.ContainsFunc(owners, namesMaker)
+	})
 }
