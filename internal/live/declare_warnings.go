@@ -62,27 +62,16 @@ func (w *warnings) rouse() {
 // warningsRetry is how long a check waits after the database has not answered.
 const warningsRetry = 30 * time.Second
 
-// refuseAtStart returns an error if a declaration gets past policies, or has times in an unknown
-// zone. It waits for the database, and returns nil when ctx ends.
-func (d *declarations) refuseAtStart(ctx context.Context, failures *slog.Logger) error {
-	delay := backoff.Backoff{Max: 5 * time.Second}
-	for attempt := 1; ; attempt++ {
-		err := d.requireZones(ctx)
-		if errors.Is(err, ErrRefused) {
-			return err
-		}
-		if err == nil {
-			err = d.check(ctx)
-		}
-		if err == nil {
-			break
-		}
-		if ctx.Err() == nil {
-			failures.Warn("reading the database's policies failed; retrying", "error", err)
-		}
-		if !backoff.Sleep(ctx, delay.Delay(attempt)) {
-			return nil
-		}
+// Verify returns an error if a declaration gets past policies, or has times in an unknown zone.
+// Such an error is an [ErrRefused], and any other means that the database has not answered.
+func (e *Engine) Verify(ctx context.Context) error { return e.declared.verify(ctx) }
+
+func (d *declarations) verify(ctx context.Context) error {
+	if err := d.requireZones(ctx); err != nil {
+		return err
+	}
+	if err := d.check(ctx); err != nil {
+		return err
 	}
 	var refused []error
 	for _, w := range d.rowSecurityWarnings() {
@@ -91,6 +80,23 @@ func (d *declarations) refuseAtStart(ctx context.Context, failures *slog.Logger)
 		}
 	}
 	return errors.Join(refused...)
+}
+
+// refuseAtStart is [Engine.Verify], but waits for the database. It returns nil when ctx ends.
+func (d *declarations) refuseAtStart(ctx context.Context, failures *slog.Logger) error {
+	delay := backoff.Backoff{Max: 5 * time.Second}
+	for attempt := 1; ; attempt++ {
+		err := d.verify(ctx)
+		if err == nil || errors.Is(err, ErrRefused) {
+			return err
+		}
+		if ctx.Err() == nil {
+			failures.Warn("reading the database's policies failed; retrying", "error", err)
+		}
+		if !backoff.Sleep(ctx, delay.Delay(attempt)) {
+			return nil
+		}
+	}
 }
 
 // runWarnings checks the declarations again whenever they or the policies may have changed.

@@ -22,6 +22,11 @@ func (n *Node) Redeclare(ctx context.Context, from *Node, unchanged func(query s
 	if err := from.requireVerdict(ctx); err != nil {
 		return err
 	}
+	if !from.opts.Judged && from.queries != nil {
+		if err := from.queries.Verify(ctx); err != nil {
+			return err
+		}
+	}
 	if invalid := from.rowGuards.Verify(ctx); len(invalid) > 0 {
 		return errors.Join(invalid...)
 	}

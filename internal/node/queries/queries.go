@@ -200,6 +200,9 @@ func (qs *Queries) RowSecurityWarnings() []live.RowSecurityWarning {
 	return qs.engine.RowSecurityWarnings()
 }
 
+// Verify is [live.Engine.Verify].
+func (qs *Queries) Verify(ctx context.Context) error { return qs.engine.Verify(ctx) }
+
 // RefreshRowSecurity is [live.Engine.RefreshRowSecurity].
 func (qs *Queries) RefreshRowSecurity(ctx context.Context) error {
 	return qs.engine.RefreshRowSecurity(ctx)

@@ -11,6 +11,7 @@ import (
 
 	tidewire "github.com/tidewire/tidewire/internal/node"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/testenv/app"
 )
 
 // secrets adds a table without an entity to teams. User 1 sees both documents and one secret.
@@ -297,4 +298,28 @@ func TestTableWithoutAPolicyGetsNoWarningWithoutRowSecurity(t *testing.T) {
 	entities := []tidewire.Entity{{Name: "docs", From: "docs"}, {Name: "links", From: "doc_tags"}}
 	s := d.serveThenSecure(declarations{entities: entities}, "docs")
 	wantWarnings(t, s, "entity docs ROW_SECURITY_BYPASSED")
+}
+
+// A Go program adds an entity without row security to a running node. It must not serve the rows
+// that the table's policy hides.
+func TestRedeclareRefusesADeclarationThatGetsPastAPolicy(t *testing.T) {
+	t.Parallel()
+	s := newDatabase(t, secrets+policy("docs", "true")).serve(declarations{})
+	redeclare := func(e tidewire.Entity) error {
+		next := app.NewNode(t, tidewire.Options{Database: s.db})
+		check(next.Entity(e))
+		return s.Redeclare(t.Context(), next, nil)
+	}
+	err := redeclare(tidewire.Entity{Name: "docs", From: "docs", Visible: "TRUE"})
+	if err == nil || !strings.Contains(err.Error(), "past its policies") {
+		t.Errorf("Redeclare = %v, want a refusal of the bypass", err)
+	}
+	for _, e := range []tidewire.Entity{
+		{Name: "docs", From: "docs", RowSecurity: true},
+		{Name: "docs", From: "docs", Visible: "TRUE", Unfiltered: true},
+	} {
+		if err := redeclare(e); err != nil {
+			t.Errorf("Redeclare of %+v = %v, want nil", e, err)
+		}
+	}
 }
