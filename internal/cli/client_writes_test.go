@@ -108,14 +108,19 @@ func TestGuardAppLetsClientsWrite(t *testing.T) {
 	wantClientWrites(t, serveEachKind(t, "guard: app, write: false", app), "add write: true")
 }
 
-func TestWriteFalseCannotBeOverruled(t *testing.T) {
+func TestWriteCannotBeOverruled(t *testing.T) {
 	t.Parallel()
-	for _, keys := range []string{"publish: app", "row: {entity: chat, write: 'TRUE'}"} {
+	for _, keys := range []string{
+		"guard: authenticated, write: false, publish: app",
+		"guard: authenticated, write: false, row: {entity: chat, write: 'TRUE'}",
+		"guard: authenticated, write: true, row: {entity: chat}",
+		"guard: readonly, write: true",
+	} {
 		_, _, err := tw(t, nil, "check", "-c", writeConfig(t, `
 database: sqlite:unused.db
 app: {url: "http://127.0.0.1:1", secret: app-secret-0123456789}
 entities: [{name: chat, from: chats, visible: owner = $actor.id}]
-channels: [{pattern: 'chat.{id}', guard: authenticated, write: false, `+keys+`}]`))
-		wantConfigError(t, err, `channels[0] "chat.{id}": write is false`)
+channels: [{pattern: 'chat.{id}', `+keys+`}]`))
+		wantConfigError(t, err, `channels[0] "chat.{id}": write is `)
 	}
 }

@@ -33,11 +33,9 @@ func TestDoctorAndDevNameWithheldColumns(t *testing.T) {
 	b := newWriteBed(t, "sqlite", staffSchema)
 	withheld := []string{"staff.clientsecret", "staff.blur_hash", "hooks.token", "COLUMN_WITHHELD"}
 	config := writeConfig(t, b.config+staffYAML)
-	out := mustRun(t, "doctor", "-c", config)
+	out := mustRun(t, "doctor", "--strict", "-c", config)
 	wantInText(t, out, withheld...)
-	wantNotInText(t, out, "COLUMN_ASSUMED_HARMLESS")
-	wantInText(t, mustRun(t, "doctor", "--strict", "--verbose", "-c", config),
-		"COLUMN_ASSUMED_HARMLESS", "staff.secretary", "staff.is_secret", "staff.password_changed")
+	wantInText(t, out, "COLUMN_ASSUMED_HARMLESS", "staff.secretary", "staff.is_secret", "staff.password_changed")
 
 	d := startDev(t, b.config+staffYAML)
 	testenv.Eventually(t, "dev prints the last column", func() bool {

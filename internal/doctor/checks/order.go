@@ -34,5 +34,5 @@ func isAboutPerformance(f finding.Finding) bool {
 
 // IsVerbose reports whether only `tidewire doctor --verbose` prints a finding.
 func IsVerbose(f finding.Finding) bool {
-	return f.Severity == finding.Hint && (isAboutPerformance(f) || f.Code == codeHarmless)
+	return f.Severity == finding.Hint && isAboutPerformance(f)
 }

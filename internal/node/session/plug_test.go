@@ -117,7 +117,7 @@ func serve(t *testing.T) string {
 		Hub: h, Streams: stream.NewMemory(stream.MemoryOptions{}), Gate: gate, Dialects: table, Logger: logger,
 		PerConnection: 10, QueueBytes: 1 << 20, CommandTimeout: time.Minute, PresenceTTL: time.Minute,
 	})
-	if err := declared.Declare("open.*", channels.Options{Guard: access.Public}); err != nil {
+	if err := declared.Declare("open.*", channels.Options{Guard: access.Public, Write: true}); err != nil {
 		t.Fatal(err)
 	}
 	sv := session.New(session.Config{

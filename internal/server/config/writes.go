@@ -53,14 +53,25 @@ func ClientsWrite(write *bool, guard string) bool {
 	return strings.TrimSpace(guard) == declared.ByApp
 }
 
-// checkWrites refuses a write: false that another key would overrule.
+// checkWrites refuses a value of write that another key would overrule.
 func (c *Config) checkWrites() error {
 	for _, w := range c.Writes() {
-		isClosed := w.write != nil && !*w.write
-		if isClosed && (w.publish != "" || w.rowWrite != "") {
-			const problem = "write is false, but row.write or publish lets clients write; remove one"
+		if problem := w.contradiction(); problem != "" {
 			return Errorf("%s[%d] %q: %s", w.List, w.Index, w.Pattern, problem)
 		}
 	}
 	return nil
+}
+
+func (w Writes) contradiction() string {
+	switch {
+	case w.write == nil:
+	case !*w.write && (w.publish != "" || w.rowWrite != ""):
+		return "write is false, but row.write or publish lets clients write; remove one"
+	case *w.write && strings.TrimSpace(w.guard) == "readonly":
+		return "write is true, but the guard readonly lets no client write; change one"
+	case *w.write && w.hasRow && w.rowWrite == "":
+		return "write is true, but under a row guard clients need row.write; add that condition"
+	}
+	return ""
 }
