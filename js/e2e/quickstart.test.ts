@@ -82,7 +82,7 @@ async function openReact(folder: string, code: string, component: string, env = 
   const contents = `${code}\nimport { createRoot } from 'react-dom/client'\ncreateRoot(document.querySelector('div')).render(<${component} />)`
   const { outputFiles } = await build({
     stdin: { contents, loader: 'tsx', resolveDir: folder },
-    alias: { tidewire: path('../src') },
+    alias: { tidewire: path('../src/index.ts'), 'tidewire/react': path('../src/bindings/react.ts') },
     nodePaths: [path('../node_modules')],
     define: { 'import.meta.env': JSON.stringify(env) },
     jsx: 'automatic',
