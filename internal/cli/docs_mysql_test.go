@@ -46,7 +46,7 @@ func TestMySQLPageWorksAsPrinted(t *testing.T) {
 	wantTasks(withBans, "bob@example.com", 0)
 
 	db.exec(blocks["sql"][1])
-	writing := strings.Replace(first, "\nqueries:", "\n    writable: [title]\nqueries:", 1) +
+	writing := strings.Replace(first, "\nqueries:", "\n    write: \"TRUE\"\n    writable: [title]\nqueries:", 1) +
 		"\nmutations: [{name: rename, entity: task, update: {title: $title}, guard: authenticated}]"
 	url := serve(t, writing, e).url + "/v1/mutations/rename"
 	if code, body := callAPI(t, "POST", url, token(t, "1", nil), "key", `{"input":{"id":1,"title":"new"}}`); code != 200 {
