@@ -66,6 +66,7 @@ func describe(ctx context.Context, db feed.Database, name row.Name) (*descriptio
 	if err != nil {
 		return nil, err
 	}
+	d.table.HasPolicies = place.HasPolicies
 	if profiler, ok := feed.As[sqlinfo.Profiler](db); ok && dialect.PartialOldRows {
 		stored, err := profiler.ProfileTable(ctx, table)
 		if err != nil {

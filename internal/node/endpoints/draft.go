@@ -31,11 +31,13 @@ type draft struct {
 	// isPending means that a table is not described yet, so that others may lack their keys.
 	isPending bool
 	life      time.Duration
-	watches   map[string]*draftWatch // by the encoding of their paths
-	whole     map[row.Name]finding.Finding
-	timed     []finding.Finding
-	read      map[row.Name]*row.Table
-	writes    []*analysis.Write
+	watches   map[pathID]*draftWatch // by their ids with long hashes
+	// whole says why tables are followed without a key, and unkeyed has the paths for that.
+	whole   map[row.Name]finding.Finding
+	unkeyed map[pathID]bool
+	timed   []finding.Finding
+	read    map[row.Name]*row.Table
+	writes  []*analysis.Write
 }
 
 type draftWatch struct {
@@ -43,10 +45,21 @@ type draftWatch struct {
 	table row.Name // the first of its path
 }
 
+// narrowed returns the watch as a ticket has it. The draft keeps long hashes, since lists may merge.
+func (w *draftWatch) narrowed() watch {
+	hashes := make([]uint32, len(w.hashes))
+	for i, hash := range w.hashes {
+		hashes[i] = w.id.narrow(hash)
+	}
+	slices.Sort(hashes)
+	return watch{id: w.id, hashes: slices.Compact(hashes)}
+}
+
 func newDraft(t *tables) *draft {
 	return &draft{
-		tables: t, schema: t.current(), life: fullLife, watches: map[string]*draftWatch{},
-		whole: map[row.Name]finding.Finding{}, read: map[row.Name]*row.Table{},
+		tables: t, schema: t.current(), life: fullLife, watches: map[pathID]*draftWatch{},
+		whole: map[row.Name]finding.Finding{}, unkeyed: map[pathID]bool{},
+		read: map[row.Name]*row.Table{},
 	}
 }
 
@@ -65,7 +78,7 @@ func (d *draft) add(sql string, params []any) {
 		d.writes = append(d.writes, plan.Write)
 	}
 	for _, w := range plan.Bind(params) {
-		d.addWatch(w)
+		d.addWatch(w, plan)
 	}
 }
 
@@ -93,24 +106,39 @@ func (d *draft) addTimed(why finding.Finding) {
 }
 
 // addWatch adds a path, and the rest of it from each later step.
-func (d *draft) addWatch(w analysis.Watch) {
-	switch table := w.Path[0].Table; {
-	case w.Unindexed != nil && d.schema.table(w.Unindexed.Table) != nil:
-		d.whole[table] = unindexedFinding(table, d.schema.byName[w.Unindexed.Table], w.Unindexed.In)
-		return
-	case w.Path.IsWhole():
-		d.whole[table] = wholeFinding(table)
+func (d *draft) addWatch(w analysis.Watch, plan *analysis.Plan) {
+	if table := w.Path[0].Table; w.Path.IsWhole() {
+		id := wholeID(table, plan.ColumnsOf(table))
+		id.skipsInserts = w.SkipsInserts
+		d.unkeyed[id] = true
+		d.whole[table] = d.whyWhole(w)
 		return
 	}
 	for i, step := range w.Path {
-		encoded := w.Path[i:].Encode()
-		known := d.watches[encoded]
-		if known == nil {
-			known = &draftWatch{watch{id: pathID{encoded: encoded}}, step.Table}
-			d.watches[encoded] = known
-		}
-		known.hashes = append(known.hashes, w.Hashes...)
+		id := pathID{encoded: w.Path[i:].Encode(), columns: plan.ColumnsOf(step.Table)}
+		d.addHashes(id, step.Table, w.Hashes)
 	}
+}
+
+func (d *draft) addHashes(id pathID, table row.Name, hashes []uint32) {
+	known := d.watches[id]
+	if known == nil {
+		known = &draftWatch{watch{id: id}, table}
+		d.watches[id] = known
+	}
+	known.hashes = append(known.hashes, hashes...)
+}
+
+func wholeID(table row.Name, columns analysis.Columns) pathID {
+	return pathID{encoded: analysis.WholeTable(table).Encode(), columns: columns}
+}
+
+func (d *draft) whyWhole(w analysis.Watch) finding.Finding {
+	table := w.Path[0].Table
+	if w.Unindexed != nil && d.schema.table(w.Unindexed.Table) != nil {
+		return unindexedFinding(table, d.schema.byName[w.Unindexed.Table], w.Unindexed.In)
+	}
+	return wholeFinding(table)
 }
 
 // seal returns the ticket, which it shrinks until it fits. head has the times of the request.
@@ -125,20 +153,18 @@ func (d *draft) seal(s *sealer, head ticket, backendKey string) string {
 
 // ticket completes one that has its issuer and the times of its request.
 func (d *draft) ticket(t ticket) *ticket {
-	for name := range d.whole {
-		id := pathID{encoded: analysis.WholeTable(name).Encode()}
+	for id := range d.unkeyed {
 		t.watches = append(t.watches, watch{id: id, hashes: []uint32{0}})
 	}
-	maps.DeleteFunc(d.watches, func(_ string, w *draftWatch) bool {
-		_, isWhole := d.whole[w.table]
-		return isWhole
+	maps.DeleteFunc(d.watches, func(id pathID, w *draftWatch) bool {
+		return d.unkeyed[wholeID(w.table, id.columns)] || d.unkeyed[wholeID(w.table, analysis.AllColumns)]
 	})
 	for _, w := range d.watches {
 		slices.Sort(w.hashes)
 		w.hashes = slices.Compact(w.hashes)
-		t.watches = append(t.watches, w.watch)
+		t.watches = append(t.watches, w.narrowed())
 	}
-	slices.SortFunc(t.watches, func(a, b watch) int { return cmp.Compare(a.id.encoded, b.id.encoded) })
+	slices.SortFunc(t.watches, func(a, b watch) int { return compareIDs(a.id, b.id) })
 
 	t.ownWrites = ownWritesOf(d.writes, d.read)
 	if len(t.ownWrites) > 0 {
@@ -148,32 +174,60 @@ func (d *draft) ticket(t ticket) *ticket {
 	return &t
 }
 
-// shrink makes the next ticket smaller. The longest list first gets short hashes, and then its
-// table is followed whole. If even the names of the tables are too long, only the timer remains.
+// shrink makes the next ticket smaller, by the step that costs the fewest signals. Lists get short
+// hashes, then watches lose their columns, and then the table with the longest list is followed
+// whole. If even the names of the tables are too long, only the timer remains.
 func (d *draft) shrink() {
-	if len(d.watches) == 0 {
+	longestFirst := slices.SortedFunc(maps.Values(d.watches), func(a, b *draftWatch) int {
+		return cmp.Or(cmp.Compare(len(b.hashes), len(a.hashes)), compareIDs(a.id, b.id))
+	})
+	if shorten(longestFirst) {
+		return
+	}
+	// No ticket has room for such a list, so the other watches may as well keep their columns.
+	isHopeless := len(longestFirst) > 0 && len(longestFirst[0].hashes) > maxTicketLength/3
+	if !isHopeless && d.dropColumns() {
+		return
+	}
+	if len(longestFirst) == 0 {
 		clear(d.whole)
+		clear(d.unkeyed)
 		clear(d.read)
 		d.addTimed(tooManyTablesFinding)
 		return
 	}
-	size := func(w *draftWatch) int {
-		if w.id.isShort {
-			return len(w.hashes)
+	table := longestFirst[0].table
+	d.unkeyed[wholeID(table, analysis.AllColumns)] = true
+	d.whole[table] = longListFinding(table)
+}
+
+// shorten gives short hashes to the lists that are at least half as long as the first one without
+// them. It reports whether there was any.
+func shorten(longestFirst []*draftWatch) bool {
+	longest := 0
+	for _, w := range longestFirst {
+		if !w.id.isShort && len(w.hashes) > 1 && 2*len(w.hashes) >= longest {
+			longest = max(longest, len(w.hashes))
+			w.id.isShort = true
 		}
-		return 2 * len(w.hashes)
 	}
-	longest := slices.MaxFunc(slices.Collect(maps.Values(d.watches)), func(a, b *draftWatch) int {
-		return cmp.Or(cmp.Compare(size(a), size(b)), cmp.Compare(a.id.encoded, b.id.encoded))
-	})
-	if longest.id.isShort {
-		d.whole[longest.table] = longListFinding(longest.table)
-		return
+	return longest > 0
+}
+
+// dropColumns lets all columns matter on every path, and reports whether that changes any.
+func (d *draft) dropColumns() (hasChanged bool) {
+	for id, w := range d.watches {
+		if id.columns != analysis.AllColumns {
+			delete(d.watches, id)
+			d.addHashes(pathID{encoded: id.encoded}, w.table, w.hashes)
+			hasChanged = true
+		}
 	}
-	longest.id.isShort = true
-	for i, hash := range longest.hashes {
-		longest.hashes[i] = longest.id.narrow(hash)
-	}
+	return hasChanged
+}
+
+func compareIDs(a, b pathID) int {
+	return cmp.Or(cmp.Compare(a.encoded, b.encoded), cmp.Compare(a.columns, b.columns))
 }
 
 func compareNames(a, b row.Name) int {

@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	maxTicketLength = 2000 // in characters
+	// maxTicketLength leaves room for cookies in the 4 KiB that nginx has for a response's headers.
+	maxTicketLength = 1000
 	// maxTicketBytes bounds a ticket before it is compressed.
 	maxTicketBytes = 32 << 10
 )

@@ -14,7 +14,8 @@ type ticket struct {
 	// issuer is the process by whose clock the times are. The request began no earlier than began.
 	issuer                 uint32
 	began, issued, expires instant
-	issuedUnix             int64 // in microseconds
+	issuedUnix             int64  // in microseconds
+	route                  uint32 // the hash of the backend's route; zero if that is unknown
 	watches                []watch
 	// ownWrites has what the request itself has written to the tables that it reads. A refetch
 	// writes the same again, so such changes would cause a loop.
@@ -27,10 +28,14 @@ type watch struct {
 	hashes []uint32
 }
 
-// pathID identifies a path with the width of its hashes.
+// pathID identifies a path with the changes that take it, and with the width of its hashes.
 type pathID struct {
 	encoded string // by [analysis.Path.Encode]
-	isShort bool   // The hashes have 16 bits instead of 32.
+	// columns are those of the first table whose updates matter.
+	columns analysis.Columns
+	// skipsInserts means that inserts into the first table do not matter.
+	skipsInserts bool
+	isShort      bool // The hashes have 16 bits instead of 32.
 }
 
 func (id pathID) narrow(hash uint32) uint32 {
@@ -41,12 +46,13 @@ func (id pathID) narrow(hash uint32) uint32 {
 }
 
 // ticketFormat changes with the encoding, and with the way in which values are hashed.
-const ticketFormat = 1
+const ticketFormat = 2
 
 func (t *ticket) encode() []byte {
 	var w writer
 	w.number(ticketFormat)
 	w.number(uint64(t.issuer))
+	w.number(uint64(t.route))
 	w.number(uint64(t.issuedUnix))
 	w.number(uint64(t.began))
 	w.number(uint64(t.issued - t.began))
@@ -54,6 +60,8 @@ func (t *ticket) encode() []byte {
 	w.number(uint64(len(t.watches)))
 	for _, watched := range t.watches {
 		w.text(watched.id.encoded)
+		w.text(string(watched.id.columns))
+		w.flag(watched.id.skipsInserts)
 		w.flag(watched.id.isShort)
 		w.number(uint64(len(watched.hashes)))
 		for _, hash := range watched.hashes {
@@ -83,7 +91,7 @@ func decodeTicket(data []byte) ticket {
 	if r.number() != ticketFormat {
 		return ticket{}
 	}
-	t := ticket{issuer: uint32(r.number())}
+	t := ticket{issuer: uint32(r.number()), route: uint32(r.number())}
 	t.issuedUnix = int64(r.number())
 	t.began = instant(r.number())
 	t.issued = t.began + instant(r.number())
@@ -168,7 +176,9 @@ func (r *reader) text() string { return string(r.take(r.count())) }
 func (r *reader) flag() bool { return r.number() != 0 }
 
 func (r *reader) watch() watch {
-	w := watch{id: pathID{encoded: r.text(), isShort: r.flag()}}
+	w := watch{id: pathID{
+		encoded: r.text(), columns: analysis.Columns(r.text()), skipsInserts: r.flag(), isShort: r.flag(),
+	}}
 	w.hashes = make([]uint32, r.count())
 	for i := range w.hashes {
 		if w.id.isShort {

@@ -19,9 +19,9 @@ var tasks = row.Name{Schema: "public", Table: "tasks"}
 func sampleTicket() ticket {
 	byTeam := analysis.Path{{Table: tasks, Out: []string{"team_id"}}}.Encode()
 	return ticket{
-		issuer: 7, issuedUnix: 40, began: 10, issued: 20, expires: 30,
+		issuer: 7, route: 1 << 31, issuedUnix: 40, began: 10, issued: 20, expires: 30,
 		watches: []watch{
-			{pathID{encoded: byTeam}, []uint32{1, 1 << 31}},
+			{pathID{encoded: byTeam, columns: "ab", skipsInserts: true}, []uint32{1, 1 << 31}},
 			{pathID{encoded: byTeam, isShort: true}, []uint32{1 << 15}},
 		},
 		ownWrites: map[row.Name]ownWrite{tasks: {inserts: true, columns: []string{"seen"}}},
@@ -69,7 +69,7 @@ func TestEachLaterStepOfAPathIsWatched(t *testing.T) {
 	comments := analysis.Step{Table: row.Name{Schema: "public", Table: "comments"}, Out: []string{"task_id"}}
 	joined := analysis.Path{comments, {Table: tasks, In: "id", Out: []string{"team_id"}}}
 	d := newDraft(newTables(feed.NewMemory(), nil, nil))
-	d.addWatch(analysis.Watch{Path: joined, Hashes: []uint32{7}})
+	d.addWatch(analysis.Watch{Path: joined, Hashes: []uint32{7}}, &analysis.Plan{})
 	want := []watch{
 		{pathID{encoded: joined.Encode()}, []uint32{7}},
 		{pathID{encoded: analysis.Path{{Table: tasks, Out: []string{"team_id"}}}.Encode()}, []uint32{7}},
@@ -85,8 +85,8 @@ func TestALongListGetsShortHashesAndThenTheWholeTable(t *testing.T) {
 		values, tables int
 		want           string
 	}{
-		{300, 1, "long 300"},
-		{500, 1, "short"},
+		{150, 1, "long 150"},
+		{300, 1, "short"},
 		{2000, 1, "whole"},
 		{0, 3000, "timed"},
 	} {
@@ -97,7 +97,7 @@ func TestALongListGetsShortHashesAndThenTheWholeTable(t *testing.T) {
 				w.Path[0].Out = []string{"id"}
 				w.Hashes = append(w.Hashes, analysis.Hash(0, fmt.Sprint(value)))
 			}
-			d.addWatch(w)
+			d.addWatch(w, &analysis.Plan{})
 		}
 		s := newSealer(nil)
 		sealed := d.seal(s, newClock().ticket(0), "")

@@ -28,6 +28,8 @@ type Table struct {
 	Profiles []Profile
 	// Sampled is the number of rows in which the distinct values were counted.
 	Sampled int
+	// HasPolicies means that row-level security may read any of its columns.
+	HasPolicies bool
 }
 
 // Profile describes the values of a column.
@@ -50,7 +52,8 @@ type Plan struct {
 	// Write is nil unless it inserts or updates.
 	Write *Write
 
-	keys []key
+	keys    []key
+	columns map[row.Name]Columns // for each table of a key
 	// marks is the number of question marks that stand for parameters.
 	marks   int
 	dialect *sqldialect.Dialect
@@ -79,17 +82,33 @@ type analyzer struct {
 	describe func(row.Name) *Table
 	uses     []*use
 	steps    int
+
+	// words has the texts of all tokens, in lower case.
+	words map[string]bool
+	// takesRows has the tables whose columns the statement may read without naming them. takesAll
+	// says that of every table.
+	takesRows map[row.Name]bool
+	takesAll  bool
 }
 
 // Analyze returns the plan of a statement. describe returns nil for a name that is no followed
 // table. The plan has no keys for such a name, and no gap: the caller knows better why.
 func Analyze(sql string, engine row.Engine, describe func(row.Name) *Table) *Plan {
-	a := &analyzer{Plan: &Plan{dialect: sqldialect.Of(engine)}, describe: describe}
+	a := &analyzer{
+		Plan:     &Plan{dialect: sqldialect.Of(engine), columns: map[row.Name]Columns{}},
+		describe: describe, words: map[string]bool{}, takesRows: map[row.Name]bool{},
+	}
 	for _, statement := range a.lex(sql, engine).split(";") {
 		a.statement(statement)
 	}
+	if a.isSpent() {
+		a.giveUp()
+	}
 	a.steps = 0
 	for _, u := range a.uses {
+		if _, isKnown := a.columns[u.table.Name]; !isKnown {
+			a.columns[u.table.Name] = a.namedColumns(u.table)
+		}
 		a.keys = append(a.keys, a.keysOf(u)...)
 	}
 	return a.Plan
@@ -101,6 +120,7 @@ func (a *analyzer) statement(ts terms) {
 	case ts.isQuery():
 		a.query(ts, nil, nil)
 	case ts.has(0, "insert", "update", "delete"):
+		a.takesAll = true // A trigger may compute what it returns from any column.
 		a.write(ts)
 	default:
 		a.giveUp()
@@ -128,9 +148,15 @@ func (a *analyzer) spend(steps int) { a.steps += steps }
 
 func (a *analyzer) isSpent() bool { return a.steps > maxSteps }
 
+// ColumnsOf returns the columns of a table that the statement may read.
+func (p *Plan) ColumnsOf(table row.Name) Columns { return p.columns[table] }
+
 // Size estimates the bytes of the plan.
 func (p *Plan) Size() int {
 	size := 200 + 50*len(p.Names)
+	for _, columns := range p.columns {
+		size += 50 + len(columns)
+	}
 	for _, k := range p.keys {
 		size += 100 * len(k.path)
 		for _, tested := range k.tests {

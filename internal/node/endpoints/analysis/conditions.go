@@ -57,7 +57,7 @@ func (a *analyzer) predicate(ts terms, b *block, within *context) []*fact {
 		return []*fact{{kind: impossible}}
 	}
 	if ts.has(0, "exists") && ts[1:].isSubquery() {
-		inner := a.query(ts[1].inner, b.scope, within)
+		inner := a.innerQuery(ts[1].inner, b.scope, within)
 		if inner == nil || inner.mayInventRow() {
 			return nil
 		}
@@ -158,7 +158,9 @@ func (a *analyzer) inArray(left, array terms, s *scope) []*fact {
 // because a row with another value cannot make the condition true.
 func (a *analyzer) inSubquery(left []terms, query terms, b *block, within *context) []*fact {
 	compared := &context{outer: within}
-	inner := a.subquery(query, b.scope, compared)()
+	parsed, shown := a.subquery(query, b.scope, compared)
+	a.expandStars(parsed)
+	inner := shown()
 	if inner == nil || len(inner.list) != len(left) {
 		return nil
 	}

@@ -69,6 +69,9 @@ var (
 // notes whatever else they depend on.
 func (a *analyzer) scan(ts terms, b *block, within *context) {
 	for i, t := range ts {
+		if t.isName() {
+			a.noteName(ts, i, b.scope)
+		}
 		switch {
 		case t.isGroup():
 			a.group(ts, i, b, within)
@@ -103,10 +106,13 @@ func (a *analyzer) group(ts terms, i int, b *block, within *context) {
 		within = b.context // The arguments are evaluated only for rows that meet the conditions.
 	case pureCall:
 	}
-	if inner := ts[i].inner; inner.isQuery() {
-		a.query(inner, b.scope, within)
-	} else {
+	switch inner := ts[i].inner; {
+	case !inner.isQuery():
 		a.scan(inner, b, within)
+	case ts.has(i-1, "exists"):
+		a.innerQuery(inner, b.scope, within)
+	default:
+		a.query(inner, b.scope, within)
 	}
 }
 

@@ -42,12 +42,16 @@ func familyOf(t row.Type) family {
 	return untestable
 }
 
-// CanTest reports whether a key can test a column of a table. The change feed may lack the value of
-// a generated column.
+// CanTest reports whether a key can test a column of a table.
 func CanTest(t *row.Table, column int) bool {
 	c := &t.Columns[column]
-	isDelivered := !c.Unreadable && (!c.Computed || slices.Contains(t.Key, column))
-	return isDelivered && c.Name != "" && familyOf(c.Type) != untestable
+	return isDelivered(t, column) && c.Name != "" && familyOf(c.Type) != untestable
+}
+
+// isDelivered reports whether the change feed has a column. It may lack a generated one.
+func isDelivered(t *row.Table, column int) bool {
+	c := &t.Columns[column]
+	return !c.Unreadable && (!c.Computed || !t.Keyless && slices.Contains(t.Key, column))
 }
 
 // canJoin reports whether looking up a value of one column in another finds all rows that a join of

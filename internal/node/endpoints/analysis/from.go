@@ -72,8 +72,9 @@ func (a *analyzer) source(ts terms, b *block, within *context) (_ item, alias te
 	}
 	ts = ts.skip("lateral", "only")
 	if ts.has(0, "(") && ts[:1].isSubquery() {
-		shown := a.subquery(ts[0].inner, visible, within)
-		return item{column: func(name string) (column, bool) { return a.output(shown(), name) }}, ts[1:]
+		inner, shown := a.subquery(ts[0].inner, visible, within)
+		output := func(name string) (column, bool) { return a.output(shown(), name) }
+		return item{block: inner, column: output}, ts[1:]
 	}
 	if ts.has(0, "(") && ts[0].inner.has(0, "values") {
 		a.scan(ts[:1], b, within)
@@ -103,6 +104,7 @@ func (a *analyzer) aliased(it item, alias terms) item {
 		alias = alias[1:]
 	}
 	if len(alias) == 1 && alias[0].isGroup() { // The columns get other names.
+		a.takeRowsOf(it)
 		return item{name: it.name}
 	}
 	if len(alias) > 0 {
@@ -127,7 +129,7 @@ func (a *analyzer) table(name row.Name, within *context) item {
 	}
 	u := &use{table: t, context: within}
 	a.uses = append(a.uses, u)
-	return item{name: name, knowsAll: true, column: func(name string) (column, bool) {
+	return item{name: name, table: t, column: func(name string) (column, bool) {
 		i := slices.IndexFunc(t.Columns, func(c row.Column) bool { return a.isSameName(c.Name, name) })
 		return column{u, i}, i >= 0
 	}}

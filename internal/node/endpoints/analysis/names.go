@@ -22,8 +22,9 @@ type item struct {
 	name row.Name // as it is written, or its alias
 	// column finds the column of a table behind one of the item's. It is nil if none is known.
 	column func(name string) (column, bool)
-	// knowsAll means that the item has no column which that function does not find.
-	knowsAll bool
+	// An item is a followed table, a subquery of one block, or neither.
+	table *Table
+	block *block
 }
 
 // scope has the names that an expression can use.
@@ -96,7 +97,7 @@ func (a *analyzer) find(s *scope, qualifier row.Name, name string) (column, matc
 		if qualifier.Schema != "" && qualifier.Schema != it.name.Schema {
 			return column{}, unclear
 		}
-		mayHaveIt = mayHaveIt || isQualified || !it.knowsAll
+		mayHaveIt = mayHaveIt || isQualified || it.table == nil
 		if it.column == nil {
 			continue
 		}
@@ -133,15 +134,11 @@ func (a *analyzer) output(b *block, name string) (column, bool) {
 		if own, _ := aliasOf(element); a.isSameName(own, name) {
 			return a.returned(b, element)
 		}
-		last := len(element) - 1
-		if !element.has(last, "*") {
+		qualifier, isStar := starOf(element)
+		if !isStar {
 			continue
 		}
-		var qualifier row.Name
-		if last >= 2 {
-			qualifier.Table = element[last-2].Text
-		}
-		if c, outcome := a.find(b.scope, qualifier, name); outcome == found {
+		if c, outcome := a.find(b.scope, row.Name{Table: qualifier}, name); outcome == found {
 			return c, a.isKept(b, c)
 		}
 	}

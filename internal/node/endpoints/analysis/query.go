@@ -35,6 +35,8 @@ type block struct {
 	// picksRows means that other rows decide whether and how a row is in the result, as under a
 	// limit or a window.
 	picksRows bool
+	// isExpanded means that its stars are known to be read.
+	isExpanded bool
 }
 
 // mayInventRow reports whether the block can return a row although none meets its conditions, as
@@ -56,9 +58,14 @@ const (
 	clauseCount
 )
 
-// query analyzes a query that sees the names of outer and matters only within a context. It returns
-// nil unless the query is a single SELECT.
-func (a *analyzer) query(ts terms, outer *scope, within *context) *block {
+// query analyzes a query that sees the names of outer and matters only within a context.
+func (a *analyzer) query(ts terms, outer *scope, within *context) {
+	a.expandStars(a.innerQuery(ts, outer, within))
+}
+
+// innerQuery is [analyzer.query] for a query whose columns may go unread. It returns nil unless the
+// query is a single SELECT.
+func (a *analyzer) innerQuery(ts terms, outer *scope, within *context) *block {
 	a.spend(len(ts) + 10)
 	if a.isSpent() {
 		a.giveUp()
@@ -79,6 +86,8 @@ func (a *analyzer) query(ts terms, outer *scope, within *context) *block {
 		b := a.block(a.clausesOf(operand[1:]), outer, within)
 		if len(operands) == 1 {
 			only = b
+		} else {
+			a.expandStars(b)
 		}
 	}
 	return only
@@ -179,7 +188,14 @@ func (a *analyzer) block(c clauses, outer *scope, within *context) *block {
 	// The other clauses are evaluated for the rows that meet the conditions, or for an invented
 	// one.
 	results := &context{outer: b.context}
-	a.scan(list, b, results)
+	for _, element := range b.list { // An element t.* is left to [analyzer.expandStars].
+		if _, rest := element.dotted(); len(rest) != 2 || !rest.has(0, ".") || !rest.has(1, "*") {
+			a.scan(element, b, results)
+		}
+	}
+	if c[listClause].has(0, "distinct", "distinctrow") || b.groupBy != nil || usesPositions(c[orderClause]) {
+		a.expandStars(b)
+	}
 	for _, clause := range c[groupClause:] {
 		a.scan(clause, b, results)
 	}
@@ -199,8 +215,9 @@ func (c *context) all() (facts []*fact) {
 
 func (c *context) add(facts []*fact) { c.facts = append(c.facts, facts...) }
 
-// subquery analyzes a query whose columns the statement goes on to test. It returns a function for
-// the block that has those columns, which gives nil if they lead to no table.
+// subquery analyzes a query whose columns the statement goes on to test. It returns the result of
+// [analyzer.innerQuery], and a function for the block that has those columns, which gives nil if
+// they lead to no table.
 //
 // A test of such a column usually narrows the rows inside as well. Under a limit it does not: in
 //
@@ -208,21 +225,21 @@ func (c *context) add(facts []*fact) { c.facts = append(c.facts, facts...) }
 //
 // a task of any team can displace one of team 7. The columns then belong to a second analysis of
 // the query, whose uses stand for the rows that were picked and get no keys themselves.
-func (a *analyzer) subquery(ts terms, outer *scope, within *context) func() *block {
-	b := a.query(ts, outer, within)
+func (a *analyzer) subquery(ts terms, outer *scope, within *context) (*block, func() *block) {
+	b := a.innerQuery(ts, outer, within)
 	if b == nil || b.mayInventRow() {
-		return func() *block { return nil }
+		return b, func() *block { return nil }
 	}
 	if !b.picksRows {
-		return func() *block { return b }
+		return b, func() *block { return b }
 	}
-	return sync.OnceValue(func() *block { return a.queryWithoutKeys(ts, outer, within) })
+	return b, sync.OnceValue(func() *block { return a.queryWithoutKeys(ts, outer, within) })
 }
 
-// queryWithoutKeys is [analyzer.query], but forgets the uses that it has recorded.
+// queryWithoutKeys is [analyzer.innerQuery], but forgets the uses that it has recorded.
 func (a *analyzer) queryWithoutKeys(ts terms, outer *scope, within *context) *block {
 	known := len(a.uses)
-	b := a.query(ts, outer, within)
+	b := a.innerQuery(ts, outer, within)
 	a.uses = a.uses[:known]
 	return b
 }

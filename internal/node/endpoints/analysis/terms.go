@@ -43,6 +43,7 @@ func (a *analyzer) lex(sql string, engine row.Engine) terms {
 	open := []terms{nil} // the unfinished groups, from the outermost
 	for _, t := range tokens {
 		t = a.normalize(t)
+		a.words[strings.ToLower(t.Text)] = true
 		if takesMarks && t.Is("?") {
 			a.marks++
 			t.Kind, t.Text = sqltext.Param, strconv.Itoa(a.marks)

@@ -69,6 +69,8 @@ type Watch struct {
 	// Unindexed has the table and, in In, the column whose index would spare a whole table. It may
 	// be nil.
 	Unindexed *Step
+	// SkipsInserts means that a new row of the whole table cannot affect the result by itself.
+	SkipsInserts bool
 }
 
 // longList is the length beyond which a key drops its list, if it has a selective test too.

@@ -1,0 +1,142 @@
+package analysis
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"slices"
+	"strings"
+)
+
+// This file finds the columns that cannot affect a result. A statement may read a column if any of
+// its tokens has that name, or if it takes whole rows of the table. A star in a subquery takes them
+// only if the query around it does so too: this statement ignores all but id and title.
+//
+//	SELECT title FROM (SELECT * FROM tasks WHERE id = 1) AS t
+
+// Columns has the columns of a table that a statement may read. The zero value has all.
+//
+// It consists of a 16-bit hash for each column that is left out. So it is short, and it has a
+// column that a migration adds later.
+type Columns string
+
+// AllColumns leaves no column out.
+const AllColumns Columns = ""
+
+// Has reports whether an update of a column may affect the result.
+func (c Columns) Has(name string) bool {
+	hash := hashOfName(name)
+	for ; len(c) >= len(hash); c = c[len(hash):] {
+		if c[:len(hash)] == hash {
+			return false
+		}
+	}
+	return true
+}
+
+func hashOfName(name string) Columns {
+	return Columns(binary.BigEndian.AppendUint16(nil, uint16(crc32.ChecksumIEEE([]byte(name)))))
+}
+
+// systemColumns are in no description of a table, and may change with any update.
+var systemColumns = strings.Fields("ctid xmin xmax cmin cmax tableoid rowid oid _rowid _rowid_")
+
+// longName is the length from which a name may be the result of PostgreSQL's truncation.
+const longName = 60
+
+// namedColumns returns the columns of a table that the parsed statement may read.
+func (a *analyzer) namedColumns(t *Table) Columns {
+	isNamed := func(name string) bool { return a.words[strings.ToLower(name)] }
+	if a.takesAll || a.takesRows[t.Name] || a.Gaps != nil || t.HasPolicies || isNamed("natural") ||
+		slices.ContainsFunc(systemColumns, isNamed) {
+		return AllColumns
+	}
+	var named, others []Columns
+	for i, c := range t.Columns {
+		switch {
+		case !isNamed(c.Name) && len(c.Name) < longName:
+			others = append(others, hashOfName(c.Name))
+		case !isDelivered(t.Table, i): // Any other column may be the only sign of its change.
+			return AllColumns
+		default:
+			named = append(named, hashOfName(c.Name))
+		}
+	}
+	var columns Columns
+	for _, hash := range others {
+		if !slices.Contains(named, hash) {
+			columns += hash
+		}
+	}
+	return columns
+}
+
+// expandStars notes that all columns which a block returns are read. b may be nil.
+func (a *analyzer) expandStars(b *block) {
+	if b == nil || b.isExpanded {
+		return
+	}
+	b.isExpanded = true
+	for _, element := range b.list {
+		if qualifier, isStar := starOf(element); isStar {
+			a.takeRows(b.scope, qualifier)
+		}
+	}
+}
+
+// starOf recognizes * and t.* as an element of a SELECT list, also after words such as DISTINCT.
+func starOf(element terms) (qualifier string, isStar bool) {
+	last := len(element) - 1
+	if last >= 2 && element.has(last-1, ".") {
+		qualifier = element[last-2].Text
+	}
+	return qualifier, element.has(last, "*")
+}
+
+// itemsNamed returns the items that a qualifier may stand for. Without one, those are all items of
+// the innermost scope.
+func (a *analyzer) itemsNamed(s *scope, qualifier string) (items []item) {
+	if qualifier == "" && s != nil {
+		return s.items
+	}
+	for ; s != nil && items == nil && !a.isSpent(); s = s.outer {
+		a.spend(len(s.items))
+		for _, it := range s.items {
+			if a.isSameName(it.name.Table, qualifier) {
+				items = append(items, it)
+			}
+		}
+	}
+	return items
+}
+
+// takeRows notes that the statement reads all columns of the items with a name.
+func (a *analyzer) takeRows(s *scope, qualifier string) {
+	for _, it := range a.itemsNamed(s, qualifier) {
+		a.takeRowsOf(it)
+	}
+}
+
+func (a *analyzer) takeRowsOf(it item) {
+	if it.table != nil {
+		a.takesRows[it.table.Name] = true
+	}
+	a.expandStars(it.block)
+}
+
+// noteName looks at a name in an expression, which may stand for a whole row: t or t.* does.
+func (a *analyzer) noteName(ts terms, i int, s *scope) {
+	switch name := ts[i].Text; {
+	case ts.has(i+1, ".") && ts.has(i+2, "*"):
+		a.takeRows(s, name)
+	case ts.has(i+1, "."), ts.has(i-1, ".", "as"):
+	case a.dialect.TypedParams: // Only PostgreSQL has values that are rows.
+		a.takeRows(s, name)
+	}
+}
+
+// usesPositions reports whether an ORDER BY may refer to a column by its position.
+func usesPositions(order terms) bool {
+	return order != nil && slices.ContainsFunc(order.split(","), func(element terms) bool {
+		return len(element) == 0 || !element[0].isName()
+	})
+}
