@@ -89,7 +89,8 @@ func installNode(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return fmt.Sprintf(`npm pkg delete dependencies.tidewire && npm ci &&
-		%q/node_modules/.bin/esbuild %[1]q/src/server.ts --bundle --format=esm --outdir=node_modules/tidewire &&
+		%q/node_modules/.bin/esbuild %[1]q/src/server/index.ts --bundle --format=esm \
+			--outfile=node_modules/tidewire/server.js &&
 		echo '{"type": "module", "exports": {"./server": "./server.js"}}' >node_modules/tidewire/package.json`, js)
 }
 
