@@ -26,6 +26,7 @@
 package endpoints
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -38,7 +39,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/source"
 )
 
-// Config is what a [Service] needs. Only Backend may be nil.
+// Config is what a [Service] needs. Only Backend and Record may be nil.
 type Config struct {
 	Database feed.Database
 	// Engine runs the change feed of Database.
@@ -49,6 +50,10 @@ type Config struct {
 	Problems         *rest.Problems
 	Logger           *slog.Logger
 	SignalsPerSecond int
+	// Record receives the routes and the findings. Nil means a new one.
+	Record *Record
+	// TellsCauses puts the cause into each signal. That shows the names of tables to clients.
+	TellsCauses bool
 }
 
 // Service issues tickets, and signals their subscribers. Its methods may be used concurrently.
@@ -58,8 +63,10 @@ type Service struct {
 	sealer *sealer
 	tables *tables
 	inbox  *inbox
-	notes  notes
+	notes  *notes
 	counts counts
+	// pending has requests that wait for the description of a table. Nobody closes it.
+	pending chan *request
 	// doubts has the stamps of the doubtful changes that have lately signalled a connection. The
 	// matcher owns it.
 	doubts map[source.Client]instant
@@ -71,8 +78,11 @@ type Service struct {
 // New returns a service. It starts nothing: see [Service.Run].
 func New(c Config) *Service {
 	s := &Service{Config: c, clock: newClock(), used: make(chan struct{}), doubts: map[source.Client]instant{}}
+	s.pending = make(chan *request, maxPending)
 	s.sealer = newSealer(c.Backend)
-	s.tables = newTables(c.Database, c.Logger, &s.notes)
+	s.Record = cmp.Or(c.Record, &Record{})
+	s.notes = &s.Record.notes
+	s.tables = newTables(c.Database, c.Logger, s.notes)
 	s.inbox = newInbox(s.tables)
 	return s
 }
@@ -88,6 +98,7 @@ func (s *Service) Run(ctx context.Context) {
 	var describing sync.WaitGroup
 	defer describing.Wait()
 	describing.Go(func() { s.tables.run(ctx, s.inbox.invalidate) })
+	describing.Go(func() { s.explainPending(ctx) })
 	newMatcher(s).run(ctx)
 }
 

@@ -71,43 +71,74 @@ func oldRowsFinding(table row.Name, fix string) finding.Finding {
 
 // notes has the findings of the last [fullLife], since a ticket may last that long.
 type notes struct {
-	mu      sync.Mutex
-	seen    map[finding.Finding]time.Time
-	cleared time.Time
+	mu   sync.Mutex
+	seen map[finding.Finding]sighting
+}
+
+// sighting is the last occurrence of a finding. Only a finding of a request has a route and a form.
+type sighting struct {
+	at    time.Time
+	route string
+	form  uint32 // see [request.form]
 }
 
 const maxNotes = 200
 
-// add keeps the findings of some work, unless that began before the last [notes.clear].
-func (n *notes) add(began time.Time, findings ...finding.Finding) {
+// add keeps a finding that no request has caused.
+func (n *notes) add(at time.Time, f finding.Finding) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if began.Before(n.cleared) {
-		return
-	}
-	if n.seen == nil {
-		n.seen = map[finding.Finding]time.Time{}
-	}
+	n.addLocked(sighting{at: at}, f)
+}
+
+// replace keeps the findings of a request, in place of those of earlier requests with the same
+// form. A finding therefore ends when a migration has fixed it, and no sooner.
+func (n *notes) replace(s sighting, findings []finding.Finding) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	maps.DeleteFunc(n.seen, func(_ finding.Finding, last sighting) bool {
+		return last.route == s.route && last.form == s.form
+	})
 	for _, f := range findings {
-		if _, isKnown := n.seen[f]; isKnown || len(n.seen) < maxNotes {
-			n.seen[f] = time.Now()
-		}
+		n.addLocked(s, f)
 	}
 }
 
-// clear forgets the findings, which a migration may have fixed.
+func (n *notes) addLocked(s sighting, f finding.Finding) {
+	if n.seen == nil {
+		n.seen = map[finding.Finding]sighting{}
+	}
+	if _, isKnown := n.seen[f]; isKnown || len(n.seen) < maxNotes {
+		n.seen[f] = s
+	}
+}
+
+// clear drops the findings about old rows, which a migration may have fixed.
 func (n *notes) clear() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	clear(n.seen)
-	n.cleared = time.Now()
+	maps.DeleteFunc(n.seen, func(f finding.Finding, _ sighting) bool { return f.Code == codeOldRows })
+}
+
+// forget drops a finding that has been fixed.
+func (n *notes) forget(code string, table row.Name) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	maps.DeleteFunc(n.seen, func(f finding.Finding, _ sighting) bool {
+		return f.Code == code && f.Subject == table.String()
+	})
 }
 
 func (n *notes) all() (findings []finding.Finding) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	maps.DeleteFunc(n.seen, func(_ finding.Finding, at time.Time) bool { return time.Since(at) > fullLife })
-	for f := range n.seen {
+	maps.DeleteFunc(n.seen, func(_ finding.Finding, last sighting) bool {
+		return time.Since(last.at) > fullLife
+	})
+	for f, last := range n.seen {
+		if last.route != "" && last.route != unnamedRoute {
+			f.Message += " Last seen on " + last.route + "."
+		}
 		findings = append(findings, f)
 	}
 	return findings

@@ -2,19 +2,27 @@ package endpoints
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
+	"fmt"
+	"hash/crc32"
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/auth"
+	"github.com/tidewire/tidewire/internal/base/backoff"
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/wire"
 )
 
-const maxRequestBytes = 1 << 20
+const (
+	maxRequestBytes = 1 << 20
+	maxPending      = 16
+)
 
 // request has the statements that a backend has run for one of its own requests.
 type request struct {
@@ -24,6 +32,35 @@ type request struct {
 		SQL    string `json:"sql"`
 		Params params `json:"params"`
 	} `json:"statements"`
+
+	received time.Time
+	route    string
+	// form is a hash of the statements and of the number of their values. Requests with the same
+	// form have the same findings until the database changes.
+	form uint32
+}
+
+// identify sets the route and the form of a request.
+func (in *request) identify(header string) {
+	values, form := map[string]bool{}, crc32.NewIEEE()
+	for _, statement := range in.Statements {
+		count := collectTexts(statement.Params, values)
+		_, _ = fmt.Fprint(form, statement.SQL, count)
+	}
+	in.route, in.form = routeName(header, values), form.Sum32()
+}
+
+// collectTexts adds the texts among some values to a set, in lower case, and counts all values.
+func collectTexts(values []any, texts map[string]bool) (count int) {
+	for _, value := range values {
+		switch value := value.(type) {
+		case []any:
+			count += collectTexts(value, texts)
+		case string:
+			texts[strings.ToLower(value)] = true
+		}
+	}
+	return count + len(values)
 }
 
 // params keeps all digits of its numbers.
@@ -43,13 +80,14 @@ type response struct {
 	Ticket string   `json:"ticket"`
 	Whole  []string `json:"whole"`
 	Timed  []string `json:"timed"`
+	// Pending means that a table is not described yet, so that Whole and Timed may lack some.
+	Pending bool `json:"pending,omitempty"`
 }
 
 // Register is POST /v1/tickets.
 func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
-	received := time.Now()
-	var in request
-	err := rest.Decode(w, r, maxRequestBytes, &in)
+	in := &request{received: time.Now()}
+	err := rest.Decode(w, r, maxRequestBytes, in)
 	if err == nil && (in.AgeMs == nil || *in.AgeMs < 0) {
 		err = wire.Errorf(wire.CodeBodyInvalid, "age_ms is required, and must not be negative")
 	}
@@ -60,19 +98,62 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	s.noteUse()
 	s.counts.tickets.Add(1)
 
+	in.identify(r.Header.Get(routeHeader))
+	s.Record.update(routeID(in.route), func(route *Route) {
+		route.Name = in.route
+		route.Tickets++
+	})
+
+	d := s.draftOf(in)
+	age := time.Duration(min(*in.AgeMs*float64(time.Millisecond), float64(fullLife)))
+	head := s.clock.ticket(age + time.Since(in.received))
+	key, _ := auth.Token(r)
+	sealed := d.seal(s.sealer, head, key)
+	s.explain(in, d)
+	whole := subjectsOf(slices.Collect(maps.Values(d.whole)))
+	rest.Answer(w, response{sealed, whole, subjectsOf(d.timed), d.isPending})
+}
+
+func (s *Service) draftOf(in *request) *draft {
 	d := newDraft(s.tables)
 	for _, statement := range in.Statements {
 		d.add(statement.SQL, statement.Params)
 	}
-	age := time.Duration(min(*in.AgeMs*float64(time.Millisecond), float64(fullLife)))
-	head := s.clock.ticket(age + time.Since(received))
-	key, _ := auth.Token(r)
-	sealed := d.seal(s.sealer, head, key)
-	whole := slices.Collect(maps.Values(d.whole))
-	if !d.isPending {
-		s.notes.add(received, slices.Concat(whole, d.timed)...)
+	return d
+}
+
+// explain records how a request is followed. If a table is not described yet, it leaves the request
+// to [Service.explainPending], unless too many wait for that.
+func (s *Service) explain(in *request, d *draft) {
+	if d.isPending {
+		select {
+		case s.pending <- in:
+		default:
+		}
+		return
 	}
-	rest.Answer(w, response{Ticket: sealed, Whole: subjectsOf(whole), Timed: subjectsOf(d.timed)})
+	findings := slices.AppendSeq(slices.Clone(d.timed), maps.Values(d.whole))
+	s.notes.replace(sighting{in.received, in.route, in.form}, findings)
+	reads := readsOf(d)
+	s.Record.update(routeID(in.route), func(route *Route) {
+		if !in.received.Before(route.ReadAt) {
+			route.Reads, route.ReadAt = reads, in.received.UTC()
+		}
+	})
+}
+
+// explainPending tries each pending request again for [timedLife], until ctx ends.
+func (s *Service) explainPending(ctx context.Context) {
+	for {
+		select {
+		case in := <-s.pending:
+			if time.Since(in.received) < timedLife && backoff.Sleep(ctx, pendingLife/5) {
+				s.explain(in, s.draftOf(in))
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 func subjectsOf(findings []finding.Finding) []string {
