@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -54,6 +55,9 @@ const (
 	doubtful               // It may, but a refetch of this page or of another may also repeat it.
 )
 
+// originOf judges a change by its columns, because a ticket does not say which rows its request has
+// written. So only an update that advances times, such as last_seen, counts as the request's own.
+// Any other value of a set column may be news from another user.
 func (o ownWrite) originOf(c *change) origin {
 	switch {
 	case c.Op == feed.Insert && o.inserts:
@@ -61,21 +65,54 @@ func (o ownWrite) originOf(c *change) origin {
 	case c.Op != feed.Update || c.Old == nil || o.columns == nil:
 		return foreign
 	}
-	var isSet, isStamped bool
+	var isTouched, isStamped, hasNews bool
 	for i, column := range c.Table.Columns {
+		isSet := slices.Contains(o.columns, column.Name)
 		// An absent new cell is unchanged. An absent old one may have had any value.
 		switch {
 		case c.Old[i] == c.New[i], c.New[i].Kind() == row.Absent, column.Computed:
-		case slices.Contains(o.columns, column.Name):
-			isSet = isSet || c.Old[i].Kind() != row.Absent
-		case stampName.MatchString(column.Name):
-			isStamped = true
-		default:
+		case !isSet && !stampName.MatchString(column.Name):
 			return foreign
+		case !isLaterTime(c.New[i], c.Old[i]):
+			hasNews = true
+		case isSet:
+			isTouched = true
+		default:
+			isStamped = true
 		}
 	}
-	if isStamped && !isSet {
+	if hasNews || isStamped && !isTouched {
 		return doubtful
 	}
 	return own
+}
+
+// isLaterTime reports whether two cells hold times, of which the first is the later one.
+func isLaterTime(cell, former row.Value) bool {
+	a, b := timeIn(cell), timeIn(former)
+	return !b.IsZero() && a.After(b)
+}
+
+// timeIn returns the time in a cell, or zero. Applications also store times as texts, and as Unix
+// seconds or milliseconds. A number counts only if it is within a year of the present.
+func timeIn(cell row.Value) time.Time {
+	const year = 365 * 24 * time.Hour
+	switch cell.Kind() {
+	case row.Timestamp, row.TimestampTZ:
+		return cell.Time()
+	case row.Int:
+		for _, t := range []time.Time{time.Unix(cell.Int(), 0), time.UnixMilli(cell.Int())} {
+			if time.Since(t).Abs() < year {
+				return t
+			}
+		}
+	case row.Text:
+		for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05"} {
+			if t, err := time.Parse(layout, strings.Replace(cell.Text(), " ", "T", 1)); err == nil {
+				return t
+			}
+		}
+	default:
+	}
+	return time.Time{}
 }

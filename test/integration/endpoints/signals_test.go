@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
@@ -135,13 +136,15 @@ func TestARequestIgnoresWhatItWritesItself(t *testing.T) {
 	t.Parallel()
 	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
 		p := openTracker(db, t, app.OpenOptions{})
+		db.Exec(fmt.Sprint("UPDATE sessions SET seen = ", time.Now().Unix()))
+		p.settle()
 		session := read("SELECT * FROM sessions WHERE user_id = 1")
 		requests := map[string][]statement{
 			"reads":   {session},
 			"touches": {session, read("UPDATE sessions SET seen = ? WHERE id = 1", 5)},
 			"inserts": {session, read("INSERT INTO sessions VALUES (?, 1, 0)", 5)},
 		}
-		p.expect(requests, "UPDATE sessions SET seen = 1", "inserts reads")
+		p.expect(requests, "UPDATE sessions SET seen = seen + 1", "inserts reads")
 		p.expect(requests, "INSERT INTO sessions VALUES (3, 3, 0)", "") // Another user signs in.
 		p.expect(requests, "DELETE FROM sessions WHERE id = 3", "")
 		p.expect(requests, "INSERT INTO sessions VALUES (2, 1, 0)", "inserts reads touches")
@@ -172,6 +175,7 @@ func TestARequestIgnoresWhatItsWriteCauses(t *testing.T) {
 	app.OnDatabases(t, func(t *testing.T, db *app.Database) {
 		db.Exec(`CREATE TABLE users (id integer PRIMARY KEY, seen integer, updated_at bigint, role integer);
 			INSERT INTO users VALUES (1, 0, 0, 0)`)
+		db.Exec(fmt.Sprintf("UPDATE users SET seen = %d, updated_at = %[1]d", time.Now().Unix()))
 		users := "public.users"
 		if db.Kind == app.SQLite {
 			users = "main.users"
@@ -183,9 +187,9 @@ func TestARequestIgnoresWhatItsWriteCauses(t *testing.T) {
 		requests := map[string][]statement{
 			"touches": {read("UPDATE users SET seen = 5"), read("SELECT * FROM " + users + " WHERE id = 1")},
 		}
-		p.expect(requests, "UPDATE users SET seen = 1, updated_at = 1", "")
-		p.expect(requests, "UPDATE users SET role = 1, updated_at = 2", "touches")
-		p.expect(requests, "UPDATE users SET updated_at = 3", "touches")
+		p.expect(requests, "UPDATE users SET seen = seen + 1, updated_at = updated_at + 1", "")
+		p.expect(requests, "UPDATE users SET role = 1, updated_at = updated_at + 1", "touches")
+		p.expect(requests, "UPDATE users SET updated_at = updated_at + 1", "touches")
 	})
 }
 
