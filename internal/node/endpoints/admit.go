@@ -31,7 +31,7 @@ func (m *matcher) admit(ctx context.Context, arrived []*subscription) {
 	}
 	m.retrace(ctx, behind)
 	for _, sub := range arrived {
-		m.move(sub, m.missedBy(sub))
+		m.offerMissed(sub)
 	}
 }
 
@@ -88,17 +88,10 @@ func (m *matcher) retrace(ctx context.Context, behind map[*path]instant) {
 	}
 }
 
-// missedBy returns the state in which the changes of the ring would have left a subscription.
-func (m *matcher) missedBy(sub *subscription) state {
-	missed := waiting
-	for i := range sub.postings {
-		p, hash := sub.postings[i].path, sub.postings[i].hash
-		if sub.meet(p.table(), from(p.hits[hash], sub.since)) {
-			return dueByKey
-		}
-		if sub.meet(p.table(), from(p.untraced, sub.since)) {
-			missed = dueWide
-		}
+// offerMissed offers a new subscription the changes of the ring since its request began.
+func (m *matcher) offerMissed(sub *subscription) {
+	for _, at := range sub.postings {
+		m.offer(sub, at.path, from(at.path.hits[at.hash], sub.since), dueByKey)
+		m.offer(sub, at.path, from(at.path.untraced, sub.since), dueWide)
 	}
-	return missed
 }

@@ -109,9 +109,9 @@ func TestADelayedDoubtfulChangeEndsItsTicketOnTime(t *testing.T) {
 		ownWrites: map[row.Name]ownWrite{tasks: {inserts: true}},
 	}
 	insertAt := func(stamp instant) []*change {
-		return []*change{{feed.Change{Op: feed.Insert, Table: &row.Table{}}, &batch{stamp: stamp}}}
+		return []*change{{Change: feed.Change{Op: feed.Insert}, batch: &batch{stamp: stamp}}}
 	}
-	if !sub.meet(tasks, insertAt(first)) || sub.meet(tasks, insertAt(first+1)) {
+	if sub.meet(tasks, insertAt(first)) == nil || sub.meet(tasks, insertAt(first+1)) != nil {
 		t.Error("the first insert must signal at once, and the second must not")
 	}
 	if sub.expires != (first + 1).add(timedLife) {

@@ -56,14 +56,12 @@ func (p *posting) unlink() {
 	}
 }
 
-// subscribers appends those that wait for a hash and care about one of some changes.
-func (p *path) subscribers(to []*subscription, hash uint32, changes []*change) []*subscription {
+// subscribers returns the subscriptions that wait for a hash.
+func (p *path) subscribers(hash uint32) (all []*subscription) {
 	for at := p.waiting[hash]; at != nil; at = at.next {
-		if at.sub.meet(p.table(), changes) {
-			to = append(to, at.sub)
-		}
+		all = append(all, at.sub)
 	}
-	return to
+	return all
 }
 
 // from returns the end of a list of changes, from a stamp on.

@@ -164,20 +164,29 @@ func (m *matcher) record(p *path, t *trail) {
 
 // notify makes the subscribers due that a trail concerns.
 func (m *matcher) notify(p *path, t *trail) {
-	var byKey, wide []*subscription
 	for hash, changes := range t.hits {
-		byKey = p.subscribers(byKey, hash, changes)
-	}
-	if t.untraced != nil {
-		for hash := range p.waiting {
-			wide = p.subscribers(wide, hash, t.untraced)
+		for _, sub := range p.subscribers(hash) {
+			m.offer(sub, p, changes, dueByKey)
 		}
 	}
-	for _, sub := range byKey {
-		m.move(sub, dueByKey)
+	if t.untraced == nil {
+		return
 	}
-	for _, sub := range wide {
-		m.move(sub, dueWide)
+	for hash := range p.waiting {
+		for _, sub := range p.subscribers(hash) {
+			m.offer(sub, p, t.untraced, dueWide)
+		}
+	}
+}
+
+// offer puts a subscription into a due state, if one of some changes on a path concerns it.
+func (m *matcher) offer(sub *subscription, p *path, changes []*change, due state) {
+	if due <= sub.state {
+		return
+	}
+	if c := sub.meet(p.table(), changes); c != nil {
+		sub.cause, _ = c.causeOn(p)
+		m.move(sub, due)
 	}
 }
 

@@ -43,46 +43,96 @@ func (p *pacer) next(now instant) *subscription {
 	return p.byKey.next()
 }
 
-// queue lets the connections take turns, so that none can use up the share of the others.
+// maxOpenedLines bounds the lines that one connection has opened for causes.
+const maxOpenedLines = 4
+
+// queue has a line for each cause. The lines take turns, so a crowd delays only itself, and the
+// connections take turns within each line. A connection that has opened [maxOpenedLines] gets one
+// further line for its other causes, so that many tickets do not give it many turns.
 type queue struct {
-	turns  list.List // of *line
-	lines  map[source.Client]*line
+	lines  rotation[lineID, line]
+	opened map[source.Client]int
 	length int
 }
 
-// line has the due subscriptions of one connection, from the oldest.
+// lineID has either a cause or a connection.
+type lineID struct {
+	cause  cause
+	client source.Client
+}
+
+// line has the due subscriptions of each connection, from the oldest.
 type line struct {
-	turn *list.Element
-	subs []*subscription
+	opener source.Client
+	subs   rotation[source.Client, []*subscription]
 }
 
 func (q *queue) add(sub *subscription) {
-	if q.lines == nil {
-		q.lines = map[source.Client]*line{}
+	if q.opened == nil {
+		q.opened = map[source.Client]int{}
 	}
-	l := q.lines[sub.client]
-	if l == nil {
-		l = &line{}
-		l.turn = q.turns.PushBack(l)
-		q.lines[sub.client] = l
+	sub.line = lineID{cause: sub.cause}
+	if !q.lines.has(sub.line) && q.opened[sub.client] >= maxOpenedLines {
+		sub.line = lineID{client: sub.client}
 	}
-	l.subs = append(l.subs, sub)
+	l := q.lines.at(sub.line)
+	if l.opener == nil {
+		l.opener = sub.client
+		q.opened[l.opener]++
+	}
+	subs := l.subs.at(sub.client)
+	*subs = append(*subs, sub)
 	q.length++
 }
 
 func (q *queue) remove(sub *subscription) {
-	l := q.lines[sub.client]
-	l.subs = slices.DeleteFunc(l.subs, func(other *subscription) bool { return other == sub })
+	l := q.lines.at(sub.line)
+	subs := l.subs.at(sub.client)
+	*subs = slices.DeleteFunc(*subs, func(other *subscription) bool { return other == sub })
 	q.length--
-	if len(l.subs) == 0 {
-		q.turns.Remove(l.turn)
-		delete(q.lines, sub.client)
+	if len(*subs) == 0 {
+		l.subs.remove(sub.client)
+	}
+	if l.subs.turns.Len() > 0 {
+		return
+	}
+	q.lines.remove(sub.line)
+	q.opened[l.opener]--
+	if q.opened[l.opener] == 0 {
+		delete(q.opened, l.opener)
 	}
 }
 
 // next returns the subscription whose turn it is, and passes the turn on. The queue is not empty.
-func (q *queue) next() *subscription {
-	turn := q.turns.Front()
-	q.turns.MoveToBack(turn)
-	return turn.Value.(*line).subs[0]
+func (q *queue) next() *subscription { return (*q.lines.next().subs.next())[0] }
+
+// rotation is a map whose values take turns. The zero value is empty.
+type rotation[K comparable, V any] struct {
+	turns list.List // of *V
+	byKey map[K]*list.Element
+}
+
+func (r *rotation[K, V]) has(key K) bool { return r.byKey[key] != nil }
+
+// at returns the value of a key. A new key gets a zero value, and the last turn.
+func (r *rotation[K, V]) at(key K) *V {
+	if r.byKey == nil {
+		r.byKey = map[K]*list.Element{}
+	}
+	if !r.has(key) {
+		r.byKey[key] = r.turns.PushBack(new(V))
+	}
+	return r.byKey[key].Value.(*V)
+}
+
+func (r *rotation[K, V]) remove(key K) {
+	r.turns.Remove(r.byKey[key])
+	delete(r.byKey, key)
+}
+
+// next returns the value whose turn it is, and passes the turn on. The rotation is not empty.
+func (r *rotation[K, V]) next() *V {
+	turn := r.turns.Front()
+	r.turns.MoveToBack(turn)
+	return turn.Value.(*V)
 }

@@ -14,7 +14,7 @@ const (
 	maxRingBytes  = 32 << 20
 	maxBatchBytes = maxRingBytes / 4
 	// These estimate the memory of a change without its rows, of a cell, and of a hit on a path.
-	changeBytes, cellBytes, hitBytes = 96, 32, 48
+	changeBytes, cellBytes, hitBytes = 128, 32, 64
 )
 
 // batch has the changes that have arrived together.
@@ -30,6 +30,19 @@ type batch struct {
 type change struct {
 	feed.Change
 	batch *batch
+	// causes has its first hash on each path. A row can have a hash for each of many subscribers,
+	// such as the members of its team. They are still one crowd, so they all get that cause.
+	causes []cause
+}
+
+// causeOn returns the cause of the subscriptions that the change makes due on a path.
+func (c *change) causeOn(p *path) (_ cause, hasHit bool) {
+	for _, known := range c.causes {
+		if known.path == p {
+			return known, true
+		}
+	}
+	return cause{path: p}, false
 }
 
 // add keeps a change. In a full batch, one change of the whole table takes its place.
@@ -43,7 +56,7 @@ func (b *batch) add(c feed.Change) {
 	if b.bytes+bytes > maxBatchBytes {
 		c, bytes = feed.Change{Op: feed.Invalidate, Table: c.Table}, changeBytes
 	}
-	b.byTable[name] = append(known, &change{c, b})
+	b.byTable[name] = append(known, &change{Change: c, batch: b})
 	b.bytes += bytes
 }
 

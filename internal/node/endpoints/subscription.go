@@ -30,6 +30,21 @@ const (
 	ended
 )
 
+// cause says why a subscription is due: rows with a hash on a path have changed. The hash is zero
+// if it is not known. The zero value stands for the timer.
+type cause struct {
+	path *path
+	hash uint32
+}
+
+// String returns the name of the changed table, or "timer".
+func (c cause) String() string {
+	if c.path == nil {
+		return "timer"
+	}
+	return c.path.table().String()
+}
+
 // subscription waits for the first change that concerns a ticket.
 type subscription struct {
 	service *Service
@@ -39,6 +54,9 @@ type subscription struct {
 
 	// Set by Begin, and then owned by the matcher.
 	state state
+	// cause and line are set when it becomes due.
+	cause cause
+	line  lineID
 	// since is the first stamp of a change that the response may lack.
 	since, expires instant
 	watches        []watch // until it has postings
@@ -102,24 +120,24 @@ func (sub *subscription) signal(now instant) {
 	sub.client.Later(sub, func() { sub.client.Finish(sub, changed) }) // A closing connection ends it.
 }
 
-// meet reports whether one of some changes of a table makes the subscription due. Doubtful changes
-// may form a loop, so they do that only once in [clockLife] for a connection. In between, each
-// makes the subscription expire within [timedLife].
-func (sub *subscription) meet(table row.Name, changes []*change) (isDue bool) {
+// meet returns the first of some changes of a table that makes the subscription due, or nil.
+// Doubtful changes may form a loop, so they do that only once in [clockLife] for a connection. In
+// between, each makes the subscription expire within [timedLife].
+func (sub *subscription) meet(table row.Name, changes []*change) *change {
 	written, doubts := sub.ownWrites[table], sub.service.doubts
 	for _, c := range changes {
 		last, hasDoubted := doubts[sub.client]
 		switch origin := written.originOf(c); {
 		case origin == foreign:
-			return true
+			return c
 		case origin == doubtful && (!hasDoubted || last == c.batch.stamp):
 			doubts[sub.client] = c.batch.stamp
-			return true
+			return c
 		case origin == doubtful:
 			sub.expires = min(sub.expires, c.batch.stamp.add(timedLife))
 		}
 	}
-	return false
+	return nil
 }
 
 // End implements [source.Subscription].

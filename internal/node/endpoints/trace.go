@@ -189,6 +189,9 @@ func (t *tracer) hit(w walker, folded []string) {
 		hash = analysis.Hash(hash, text)
 	}
 	hash = w.path.id.narrow(hash)
+	if _, hasHit := w.change.causeOn(w.path); !hasHit {
+		w.change.causes = append(w.change.causes, cause{w.path, hash})
+	}
 	trail := t.trails[w.path]
 	trail.hits[hash] = appendOnce(trail.hits[hash], w.change)
 }

@@ -51,6 +51,12 @@ type site struct {
 // start runs a node whose limits never delay a test.
 func start(t *testing.T, db *app.Database, open app.OpenOptions) *site {
 	t.Helper()
+	return startPaced(t, db, open, 1e6)
+}
+
+// startPaced runs a node that sends a number of signals a second.
+func startPaced(t *testing.T, db *app.Database, open app.OpenOptions, signals int) *site {
+	t.Helper()
 	db.Exec("CREATE TABLE IF NOT EXISTS marks (id integer PRIMARY KEY, n integer)")
 	if len(db.Rows("SELECT 1 FROM marks")) == 0 {
 		db.Exec("INSERT INTO marks VALUES (1, 0)")
@@ -60,7 +66,7 @@ func start(t *testing.T, db *app.Database, open app.OpenOptions) *site {
 		Backend: auth.NewAPIKeys(map[string]auth.Identity{
 			backendKey: {Subject: "app", Claims: map[string]any{"tidewire.role": "admin"}},
 		}),
-		Limits: tidewire.Limits{SignalsPerSecond: 1e6, FramesPerSecond: 1e6, FrameBurst: 1000},
+		Limits: tidewire.Limits{SignalsPerSecond: signals, FramesPerSecond: 1e6, FrameBurst: 1000},
 	}
 	s := &site{Server: app.Start(t, opts), t: t, db: db}
 	// The start of the feed would signal the tickets that are issued before it.
@@ -160,6 +166,19 @@ type page struct {
 // connect opens a page. It returns when the node follows some tables, and the marks.
 func (s *site) connect(tables ...string) *page {
 	s.t.Helper()
+	p := s.dial()
+	for _, table := range append(tables, "marks") {
+		testenv.Eventually(s.t, "following "+table, func() bool {
+			return len(s.issue(read("SELECT * FROM "+table)).Whole) == 1
+		})
+	}
+	p.settle()
+	return p
+}
+
+// dial opens a page, and waits for nothing.
+func (s *site) dial() *page {
+	s.t.Helper()
 	conn, _, err := app.Dial(s.t, s.URL, websocket.DialOptions{})
 	check(s.t, err)
 	p := &page{site: s, conn: conn, replies: map[string]wire.Reply{}, arrival: make(chan struct{}, 1)}
@@ -179,12 +198,6 @@ func (s *site) connect(tables ...string) *page {
 		}
 	}()
 	p.send(map[string]any{"type": "hello", "protocol": wire.Version})
-	for _, table := range append(tables, "marks") {
-		testenv.Eventually(s.t, "following "+table, func() bool {
-			return len(s.issue(read("SELECT * FROM "+table)).Whole) == 1
-		})
-	}
-	p.settle()
 	return p
 }
 
