@@ -113,13 +113,6 @@ func (n *notes) addLocked(s sighting, f finding.Finding) {
 	}
 }
 
-// clear drops the findings about old rows, which a migration may have fixed.
-func (n *notes) clear() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	maps.DeleteFunc(n.seen, func(f finding.Finding, _ sighting) bool { return f.Code == codeOldRows })
-}
-
 // forget drops a finding that has been fixed.
 func (n *notes) forget(code string, table row.Name) {
 	n.mu.Lock()

@@ -54,6 +54,7 @@ type subscription struct {
 
 	// Set by Begin, and then owned by the matcher.
 	state state
+	route uint32
 	// cause and line are set when it becomes due.
 	cause cause
 	line  lineID
@@ -108,6 +109,7 @@ func (sub *subscription) Begin(c wire.Command) error {
 	if signalled, ok := s.clock.parse(c.After); ok && signalled < t.issued {
 		sub.since = max(t.began, signalled+1)
 	}
+	sub.route = t.route
 	sub.expires, sub.watches, sub.ownWrites = t.expires, t.watches, t.ownWrites
 	s.inbox.arrive(sub)
 	return nil
@@ -117,6 +119,7 @@ func (sub *subscription) Begin(c wire.Command) error {
 func (sub *subscription) signal(now instant) {
 	at := sub.service.clock.format(now)
 	changed := wire.Reply{Type: wire.TypeChanged, SID: sub.sid, ChangedAt: at}
+	changed.Cause = sub.service.noteSignal(sub.route, sub.cause.String())
 	sub.client.Later(sub, func() { sub.client.Finish(sub, changed) }) // A closing connection ends it.
 }
 

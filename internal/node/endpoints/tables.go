@@ -116,9 +116,6 @@ func (t *tables) run(ctx context.Context, invalidate func(*row.Table)) {
 		for name, w := range t.takeDue() {
 			t.refresh(ctx, name, w, invalidate)
 		}
-		if hasMigrated {
-			t.notes.clear()
-		}
 	}
 }
 
@@ -191,6 +188,9 @@ func (t *tables) refresh(ctx context.Context, name row.Name, w wish, invalidate 
 	}
 	if d.table == nil {
 		return
+	}
+	if d.stored.FullIdentity == "" {
+		t.notes.forget(codeOldRows, d.table.Name)
 	}
 	former := before.table(d.table.Name)
 	isNewOrAltered := former == nil || former.Table != d.table.Table
