@@ -239,7 +239,8 @@ func (n *Node) initSources(table dialect.Table) []source.Source {
 		})
 		n.endpoints = endpoints.New(endpoints.Config{
 			Database: database, Engine: n.queries.Engine(), Backend: o.Backend, Problems: n.problems,
-			Logger: n.failures, SignalsPerSecond: l.SignalsPerSecond,
+			WaitingBytes: n.queries.Engine().SideBudget(),
+			Logger:       n.failures, SignalsPerSecond: l.SignalsPerSecond,
 		})
 		// Channels take whatever command no earlier source has claimed, unless it names a query.
 		sources = []source.Source{n.endpoints, n.durable, n.channels, n.queries}

@@ -15,7 +15,7 @@ import (
 //	queued   Run begins the load → loading
 //	loading  it ends → complete, or partial if the table is too large
 //	         it fails, or the table seems to send its old rows → idle
-//	complete it outgrows its bound → partial
+//	complete it outgrows its bound or the common budget → partial
 //	any      changes are lost, or more columns are needed → queued, unless it is idle
 //	any      a change has its old row, or the table is altered → idle
 type state uint8
@@ -31,6 +31,7 @@ const (
 // index holds the rows of one table. The store's mu guards it.
 type index struct {
 	table    *row.Table
+	rank     rank
 	maxBytes int
 	wake     chan<- struct{}
 
@@ -127,7 +128,9 @@ func (x *index) apply(ch feed.Change, known row.Row) (old row.Row, missed bool) 
 		if order != nil {
 			at = order[at]
 		}
-		old[at] = v
+		if v.Kind() != row.Absent {
+			old[at] = v
+		}
 	}
 	return old, false
 }
@@ -157,15 +160,15 @@ func (x *index) replace(old, now row.Row) (cells string) {
 		x.rows.take(key)
 		x.rows.add(key, x.codec.encode(now, cells))
 	}
-	x.enforceBound()
+	x.enforceBound(x.maxBytes)
 	return cells
 }
 
 // enforceBound evicts rows. During a load that ends the load, whose rows could otherwise take the
 // place of the newer ones that were evicted.
-func (x *index) enforceBound() {
-	if x.rows.bytes > x.maxBytes {
+func (x *index) enforceBound(maxBytes int) {
+	if x.rows.bytes > maxBytes {
 		x.enter(partial)
-		x.rows.shrink(x.maxBytes)
+		x.rows.shrink(maxBytes)
 	}
 }

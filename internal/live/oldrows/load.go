@@ -20,6 +20,9 @@ const (
 	sweepEvery = time.Minute
 	// retryAfter is the least time between a failed load and the next.
 	retryAfter = time.Minute
+	// textPerByte bounds the text that an optional index reads for each byte of its room. Long
+	// values take little room as hashes, but the database has to send them whole.
+	textPerByte = 4
 )
 
 // Run loads indexes, one at a time, and drops those that are unused, until ctx ends.
@@ -51,24 +54,36 @@ type load struct {
 	codec   codec
 	changed *records // the index's rows; the load is void once it has others
 	wanted  bool
+	room    int // in bytes
 
-	fix  string
-	rows *records // of the snapshot
+	fix       string
+	rows      *records // of the snapshot
+	textBytes int      // of the values that were read
 }
 
-// nextLoad begins the load of a queued index. It returns nil if there is none.
+// nextLoad begins the load of a queued index of the best rank. It returns nil if there is none.
 func (s *Store) nextLoad() *load {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, versions := range s.indexes {
-		for _, x := range versions {
-			if x.state == queued {
-				x.enter(loading)
-				return &load{index: x, codec: x.codec, changed: x.rows, wanted: x.wanted, rows: newRecords()}
-			}
+	var x *index
+	for other := range s.allLocked() {
+		if other.state == queued && (x == nil || other.rank < x.rank) {
+			x = other
 		}
 	}
-	return nil
+	if x == nil {
+		return nil
+	}
+	x.enter(loading)
+	return &load{
+		index: x, codec: x.codec, changed: x.rows, wanted: x.wanted,
+		room: s.roomLocked(x.rank), rows: newRecords(),
+	}
+}
+
+// isFull reports whether the load must not keep further rows.
+func (l *load) isFull() bool {
+	return l.rows.bytes > l.room || l.index.rank == optional && l.textBytes/textPerByte > l.room
 }
 
 func (s *Store) load(ctx context.Context, l *load) {
@@ -93,7 +108,8 @@ func (s *Store) load(ctx context.Context, l *load) {
 		l.rows.overlay(l.changed)
 		x.rows = l.rows
 		x.enter(next)
-		x.enforceBound()
+		x.enforceBound(x.maxBytes)
+		s.enforceBudgetLocked()
 	}
 }
 
@@ -107,11 +123,11 @@ func (s *Store) read(ctx context.Context, l *load) (next state, err error) {
 		}
 	}
 	l.fix = profile.FullIdentity
-	maxRows := s.opts.MaxBytes / l.codec.rowBytes()
+	maxRows := l.room / l.codec.rowBytes()
 	switch {
 	case profile.FullIdentity == "" && !l.wanted: // Most likely the identity is FULL already.
 		return idle, nil
-	case profile.Rows > maxRows:
+	case profile.Rows > maxRows, maxRows == 0:
 		return partial, nil
 	}
 	next = complete
@@ -120,9 +136,12 @@ func (s *Store) read(ctx context.Context, l *load) (next state, err error) {
 	err = s.opts.Database.Read(lanes.With(ctx, lanes.Work{Repeat: lanes.NeverButLater}), func(snapshot feed.Snapshot) error {
 		return scan(ctx, snapshot, l.codec, limit, func(r row.Row) error {
 			scanned++
-			if scanned == limit || l.rows.bytes > s.opts.MaxBytes {
+			if scanned == limit || l.isFull() {
 				next = partial
 				return waste.Discard(r)
+			}
+			for _, column := range l.codec.columns {
+				l.textBytes += len(r[column].Text())
 			}
 			l.rows.add(l.codec.key(r), l.codec.encode(r, ""))
 			return nil

@@ -17,12 +17,17 @@
 // An index takes at most [Options.MaxBytes], and twice that while it loads. The index of a larger
 // table keeps the rows that the feed delivers, and evicts others at random. A change that it cannot
 // complete then causes a warning. An index that nobody has needed for a minute or two is dropped.
+//
+// All indexes share [Options.TotalBytes], beyond which the largest evicts rows. The columns of
+// [Store.Prefer] are in a second, optional index of their table. Such indexes load last and evict
+// first, so they never cost a needed column.
 package oldrows
 
 import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -47,7 +52,9 @@ type Options struct {
 	Timeout time.Duration
 	// MaxBytes bounds the index of one table. Zero means [sqlinfo.MaxOldRowBytes].
 	MaxBytes int
-	Logger   *slog.Logger
+	// TotalBytes bounds all indexes together. Zero means no bound.
+	TotalBytes int
+	Logger     *slog.Logger
 }
 
 // Store holds the indexes of all tables. Its methods may be used concurrently.
@@ -56,28 +63,39 @@ type Store struct {
 	wake chan struct{} // tells Run that an index is queued; closed by nobody
 
 	mu sync.Mutex // guards below, and the indexes
-	// A table has several indexes only while results of before and after an ALTER TABLE exist.
+	// A table has a needed and an optional index. It has more only while results of before and
+	// after an ALTER TABLE exist.
 	indexes map[row.Name][]*index
 }
 
 // New returns an empty store. It starts nothing: [Store.Run] loads the indexes.
 func New(o Options) *Store {
 	o.MaxBytes = cmp.Or(o.MaxBytes, sqlinfo.MaxOldRowBytes)
+	o.TotalBytes = cmp.Or(o.TotalBytes, math.MaxInt)
 	return &Store{opts: o, wake: make(chan struct{}, 1), indexes: map[row.Name][]*index{}}
 }
 
 // Need makes the store restore some columns of a table's old rows, until release is called. It does
 // not wait for the index to load. release must be called once.
 func (s *Store) Need(t *row.Table, columns row.Mask) (release func()) {
+	return s.keep(t, columns, needed)
+}
+
+// Prefer is like [Store.Need], for columns that are restored only as far as memory is left.
+func (s *Store) Prefer(t *row.Table, columns row.Mask) (release func()) {
+	return s.keep(t, columns, optional)
+}
+
+func (s *Store) keep(t *row.Table, columns row.Mask, r rank) (release func()) {
 	kept := nonKeyColumns(t, columns)
 	if !sqldialect.Of(t.Engine).PartialOldRows || len(kept) == 0 {
 		return func() {}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := s.findLocked(t)
+	x := s.findLocked(t, r)
 	if x == nil {
-		x = &index{table: t, maxBytes: s.opts.MaxBytes, wake: s.wake}
+		x = &index{table: t, rank: r, maxBytes: s.opts.MaxBytes, wake: s.wake}
 		s.indexes[t.Identity()] = append(s.indexes[t.Identity()], x)
 	}
 	x.widen(kept)
@@ -99,7 +117,7 @@ func (s *Store) Covers(t *row.Table, columns row.Mask) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := s.findLocked(t)
+	x := s.findLocked(t, needed)
 	if x == nil {
 		return false
 	}
@@ -112,7 +130,7 @@ func (s *Store) Covers(t *row.Table, columns row.Mask) bool {
 func (s *Store) Loads(t *row.Table) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := s.findLocked(t)
+	x := s.findLocked(t, needed)
 	return x != nil && x.settled != nil
 }
 
@@ -125,9 +143,9 @@ func nonKeyColumns(t *row.Table, mask row.Mask) (columns []int) {
 	return columns
 }
 
-func (s *Store) findLocked(t *row.Table) *index {
+func (s *Store) findLocked(t *row.Table, r rank) *index {
 	for _, x := range s.indexes[t.Identity()] {
-		if x.table == t {
+		if x.table == t && x.rank == r {
 			return x
 		}
 	}
@@ -140,7 +158,7 @@ func (s *Store) Await(ctx context.Context, tables []*row.Table) {
 	var loads []chan struct{}
 	s.mu.Lock()
 	for _, t := range tables {
-		if x := s.findLocked(t); x != nil && x.settled != nil {
+		if x := s.findLocked(t, needed); x != nil && x.settled != nil {
 			loads = append(loads, x.settled)
 		}
 	}
@@ -159,7 +177,7 @@ func (s *Store) Complete(tx *feed.Tx) *feed.Tx {
 	completed, tooLarge := s.complete(tx)
 	for _, w := range tooLarge {
 		s.opts.Logger.Warn("a table has too many rows to index, so its updates and deletes reread unrelated live queries; set REPLICA IDENTITY FULL",
-			"table", w.table, "max_bytes", s.opts.MaxBytes, "fix", w.fix)
+			"table", w.table, "max_bytes", s.opts.MaxBytes, "total_bytes", s.opts.TotalBytes, "fix", w.fix)
 	}
 	return completed
 }
@@ -176,11 +194,12 @@ func (s *Store) complete(tx *feed.Tx) (completed *feed.Tx, warnings []warning) {
 	if len(s.indexes) == 0 {
 		return tx, nil
 	}
+	defer s.enforceBudgetLocked()
 	completed = tx
 	for i, ch := range tx.Changes {
 		for _, x := range s.indexes[ch.Table.Identity()] {
 			old, missed := x.apply(ch, completed.Changes[i].Old)
-			if missed && x.state == partial && time.Since(x.warned) >= warnEvery {
+			if missed && x.rank == needed && x.state == partial && time.Since(x.warned) >= warnEvery {
 				x.warned = time.Now()
 				warnings = append(warnings, warning{x.table.Identity(), x.fix})
 			}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/timing"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
 )
 
 // This file closes the gap between an endpoint's read and the subscription of its ticket.
@@ -60,13 +61,19 @@ func (m *matcher) file(sub *subscription, now instant) {
 func (m *matcher) follow(sub *subscription, p *path, now instant) {
 	m.tables.want(p.table())
 	table := m.tables.current().table(p.table())
-	switch {
-	case table == nil:
+	if table == nil {
 		sub.expires = min(sub.expires, now.add(timedLife))
-	case sub.ownWrites[p.table()].columns != nil: // Telling its own updates from others takes all.
-		m.old.add(table.Table, func(string) bool { return true })
-	default:
-		m.old.add(table.Table, func(name string) bool { return slices.Contains(p.steps[0].Out, name) })
+		return
+	}
+	isKey := func(name string) bool { return slices.Contains(p.steps[0].Out, name) }
+	isNamed := func(name string) bool { return !isKey(name) && p.id.columns.Has(name) }
+	if sub.ownWrites[p.table()].columns != nil { // Telling its own updates from others takes all.
+		m.old.add(table.Table, anyColumn)
+		return
+	}
+	m.old.add(table.Table, isKey)
+	if p.id.columns != analysis.AllColumns {
+		m.named.add(table.Table, isNamed)
 	}
 }
 

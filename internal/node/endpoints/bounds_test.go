@@ -77,6 +77,7 @@ func TestChangesStayWithinTheirMemory(t *testing.T) {
 func TestWaitingTicketsStayWithinTheirMemory(t *testing.T) {
 	t.Parallel()
 	s, long := withTables(), sampleTicket()
+	s.WaitingBytes = 8 << 20
 	long.watches[0].hashes = make([]uint32, 4000)
 	sealed, _ := s.sealer.seal(&long, "")
 	subscribe := func() (source.Subscription, error) {
@@ -85,7 +86,7 @@ func TestWaitingTicketsStayWithinTheirMemory(t *testing.T) {
 		return sub, sub.Begin(command)
 	}
 	var admitted source.Subscription
-	for range 2000 {
+	for range 100 {
 		sub, err := subscribe()
 		if err == nil {
 			admitted = sub
@@ -98,7 +99,7 @@ func TestWaitingTicketsStayWithinTheirMemory(t *testing.T) {
 		}
 		return
 	}
-	t.Error("a node admits 8 million hashes")
+	t.Error("a node admits more hashes than its memory holds")
 }
 
 func TestADelayedDoubtfulChangeEndsItsTicketOnTime(t *testing.T) {

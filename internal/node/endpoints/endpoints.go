@@ -50,6 +50,8 @@ type Config struct {
 	Problems         *rest.Problems
 	Logger           *slog.Logger
 	SignalsPerSecond int
+	// WaitingBytes bounds the memory of all subscriptions.
+	WaitingBytes int
 	// Record receives the routes and the findings. Nil means a new one.
 	Record *Record
 	// TellsCauses puts the cause into each signal. That shows the names of tables to clients.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
 )
@@ -25,6 +26,22 @@ type path struct {
 }
 
 func (p *path) table() row.Name { return p.steps[0].Table }
+
+// ignores reports whether a change of the first table cannot affect the subscribers of the path.
+func (p *path) ignores(c *change) bool {
+	if c.Op == feed.Insert {
+		return p.id.skipsInserts
+	}
+	if c.Op != feed.Update || c.Old == nil || p.id.columns == analysis.AllColumns {
+		return false
+	}
+	for i, column := range c.Table.Columns {
+		if c.mayAlter(i) && p.id.columns.Has(column.Name) {
+			return false
+		}
+	}
+	return true
+}
 
 // posting says that a subscription waits for a hash on a path. It is part of a list for that hash.
 type posting struct {

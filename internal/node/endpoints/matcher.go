@@ -26,7 +26,9 @@ type matcher struct {
 	ring   ring
 	index  index
 	pacer  pacer
-	old    oldColumns
+	// old has the columns without which changes signal widely. named has those that only let paths
+	// ignore updates, and that get the memory which is left.
+	old, named oldColumns
 	// open has the subscriptions in the state waiting.
 	open map[*subscription]struct{}
 	// unconfirmed is a batch for which no snapshot could be taken yet.
@@ -34,11 +36,13 @@ type matcher struct {
 }
 
 func newMatcher(s *Service) *matcher {
+	store := s.Engine.OldRows()
 	return &matcher{
 		Service: s,
 		index:   index{byID: map[pathID]*path{}, byTable: map[row.Name][]*path{}},
 		pacer:   pacer{perSecond: float64(s.SignalsPerSecond)},
-		old:     oldColumns{store: s.Engine.OldRows(), byTable: map[row.Name]*need{}},
+		old:     newOldColumns(store, store.Need),
+		named:   newOldColumns(store, store.Prefer),
 		open:    map[*subscription]struct{}{},
 	}
 }
@@ -211,7 +215,8 @@ func (m *matcher) sweep() {
 	maps.DeleteFunc(m.doubts, func(_ source.Client, at instant) bool { return at.add(clockLife) <= now })
 	m.evict()
 	m.index.dropUnused(now)
-	m.old.sweep(m.index.byTable)
+	m.old.sweep(m.index.byTable, m.tables.updated())
+	m.named.sweep(m.index.byTable, nil)
 }
 
 func (m *matcher) sendSignals() {

@@ -20,18 +20,22 @@ type ownWrite struct {
 // stampName matches the columns that a trigger or ON UPDATE usually sets with each update.
 var stampName = regexp.MustCompile(`(?i)updated|modified`)
 
-// ownWritesOf returns what some statements write to some tables. It ignores the schema of a written
-// name, which may be spelled otherwise than in the read.
+// ownWritesOf returns what some statements write to some tables.
 func ownWritesOf(writes []*analysis.Write, read map[row.Name]*row.Table) map[row.Name]ownWrite {
 	all := map[row.Name]ownWrite{}
 	for _, w := range writes {
 		for name, table := range read {
-			if strings.EqualFold(name.Table, w.Name.Table) {
+			if isWrittenBy(w, name) {
 				all[name] = all[name].with(w, table)
 			}
 		}
 	}
 	return all
+}
+
+// isWrittenBy ignores the schema of a written name, which may be spelled otherwise than in a read.
+func isWrittenBy(w *analysis.Write, name row.Name) bool {
+	return strings.EqualFold(name.Table, w.Name.Table)
 }
 
 // with adds the write of one statement.
@@ -68,9 +72,8 @@ func (o ownWrite) originOf(c *change) origin {
 	var isTouched, isStamped, hasNews bool
 	for i, column := range c.Table.Columns {
 		isSet := slices.Contains(o.columns, column.Name)
-		// An absent new cell is unchanged. An absent old one may have had any value.
 		switch {
-		case c.Old[i] == c.New[i], c.New[i].Kind() == row.Absent, column.Computed:
+		case !c.mayAlter(i), column.Computed:
 		case !isSet && !stampName.MatchString(column.Name):
 			return foreign
 		case !isLaterTime(c.New[i], c.Old[i]):

@@ -35,6 +35,12 @@ type change struct {
 	causes []cause
 }
 
+// mayAlter reports whether an update with both rows may have changed a column. The feed leaves out
+// a new cell if it is long and unchanged, or generated from others. An absent old cell is unknown.
+func (c *change) mayAlter(column int) bool {
+	return c.New[column] != c.Old[column] && c.New[column].Kind() != row.Absent
+}
+
 // causeOn returns the cause of the subscriptions that the change makes due on a path.
 func (c *change) causeOn(p *path) (_ cause, hasHit bool) {
 	for _, known := range c.causes {

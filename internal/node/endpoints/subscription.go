@@ -12,7 +12,6 @@ import (
 
 const (
 	maxPerConnection = 256
-	maxWaitingBytes  = 256 << 20 // for all subscriptions of a node
 	// These estimate the memory of a subscription, and of each hash in it.
 	subscriptionBytes, hashBytes = 500, 64
 	// Name stands for a ticket where subscriptions are listed by their query.
@@ -98,7 +97,7 @@ func (sub *subscription) Begin(c wire.Command) error {
 		sub.bytes += hashBytes * len(w.hashes)
 	}
 	waiting := s.counts.waitingBytes.Add(int64(sub.bytes)) // End follows a refusal too.
-	if waiting > maxWaitingBytes {
+	if waiting > int64(s.WaitingBytes) {
 		return wire.Errorf(wire.CodeSubscriptionLimit, "the node's memory for waiting tickets is full")
 	}
 	s.clock.adopt(&t)

@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
 )
 
 const (
@@ -38,6 +39,8 @@ type tables struct {
 type wish struct {
 	first, last time.Time // its uses
 	due         time.Time // its next description
+	// updated is when a request that read it has last updated it too.
+	updated time.Time
 	// mayLackChanges means that the feed was reset, and may no longer cover the table.
 	mayLackChanges bool
 }
@@ -67,6 +70,33 @@ func (t *tables) want(name row.Name) time.Duration {
 	}
 	w.last = now
 	return now.Sub(w.first)
+}
+
+// noteUpdates notes which of the names that a request reads it also updates. They need not be
+// described yet.
+func (t *tables) noteUpdates(read []row.Name, writes []*analysis.Write) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, write := range writes {
+		for _, name := range read {
+			if w := t.wanted[name]; w != nil && write.Columns != nil && isWrittenBy(write, name) {
+				w.updated = time.Now()
+			}
+		}
+	}
+}
+
+// updated returns the tables that recent requests have both read and updated.
+func (t *tables) updated() map[row.Name]*row.Table {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := map[row.Name]*row.Table{}
+	for name, w := range t.wanted {
+		if table := t.current().table(name); table != nil && time.Since(w.updated) < fullLife {
+			all[table.Name] = table.Table
+		}
+	}
+	return all
 }
 
 // describeAgain makes all descriptions due.

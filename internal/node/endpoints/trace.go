@@ -47,6 +47,9 @@ type tracer struct {
 func (t *tracer) start(p *path, changes []*change) {
 	t.trails[p] = &trail{hits: map[uint32][]*change{}}
 	for _, c := range changes {
+		if p.ignores(c) {
+			continue
+		}
 		if p.steps.IsWhole() || c.Old == nil && c.New == nil || len(t.walkers) >= maxWalkers {
 			t.lose(walker{path: p, change: c})
 			continue
@@ -67,7 +70,7 @@ func (t *tracer) start(p *path, changes []*change) {
 func hasMoved(c *change, columns []string) bool {
 	return slices.ContainsFunc(columns, func(name string) bool {
 		i := c.Table.Column(name)
-		return i >= 0 && c.New[i] != c.Old[i] && c.New[i].Kind() != row.Absent
+		return i >= 0 && c.mayAlter(i)
 	})
 }
 
