@@ -187,6 +187,14 @@ var rightSetups = []slip{
 		more: blockAndUnblock + "\nsets: [{name: blockers, unfiltered: true, sql: SELECT author FROM blocks WHERE user_id = $actor.id}]",
 	},
 	{
+		name: "muting", more: "mutations: [" + muteAndUnmute + "]",
+		board: notBlocked + also("block, from: blocks, visible: user_id = $actor.id, writable: [author]"),
+	},
+	{
+		name: "assigning to a profile", board: ownBoards + shifts,
+		more: "mutations: [{name: m, entity: shift, update: {helper: $h}, guard: authenticated}]",
+	},
+	{
 		name: "sharing with a user whom one cannot see",
 		board: ownBoards + also("user, from: users, visible: id = $actor.id") +
 			also("seat, from: seats, visible: team_id = $actor.team, writable: [user_id]"),
@@ -217,6 +225,9 @@ var ownBlocks = also("block, from: blocks, visible: author = $actor.id, writable
 
 const blockAndUnblock = "mutations: [{name: block, entity: block, insert: {author: $actor.id, user_id: $user}, guard: authenticated}, " +
 	"{name: unblock, entity: block, delete: true, guard: authenticated}]"
+
+const muteAndUnmute = "{name: mute, entity: block, insert: {author: $a, user_id: $actor.id}, " +
+	"guard: authenticated}, {name: unmute, entity: block, delete: true, guard: authenticated}"
 
 func TestRightSetupsStartWithoutAccept(t *testing.T) {
 	t.Parallel()

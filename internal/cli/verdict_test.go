@@ -22,6 +22,11 @@ const verdictSchema = `CREATE TABLE workspaces (id integer PRIMARY KEY);
 	CREATE TABLE tasks (id integer PRIMARY KEY, team_id integer REFERENCES teams, author integer REFERENCES users,
 		parent_id integer REFERENCES tasks, dir_id integer REFERENCES boards, done boolean);
 	CREATE TABLE blocks (author integer, user_id integer, PRIMARY KEY (author, user_id));
+	CREATE TABLE bans (user_id integer, board_id integer, PRIMARY KEY (user_id, board_id));
+	CREATE TABLE team_users (id integer PRIMARY KEY, team_id integer REFERENCES teams, user_id integer REFERENCES users);
+	CREATE TABLE staff_users (id integer PRIMARY KEY, team_id integer REFERENCES teams, user_id integer REFERENCES users);
+	CREATE TABLE shifts (id integer PRIMARY KEY, author integer REFERENCES users,
+		worker integer REFERENCES team_users, team_user_id integer, helper integer REFERENCES staff_users);
 	CREATE VIEW all_notes AS SELECT id FROM notes`
 
 // slipSchema adds the table of a document's edits, whose types depend on the engine.
@@ -73,6 +78,9 @@ func also(entity string) string { return "}\n  - {name: " + entity }
 var (
 	seats    = also("seat, from: seats, visible: team_id IN (SELECT team_id FROM seats WHERE user_id = $actor.id)")
 	ownTasks = also("task, from: tasks, visible: author = $actor.id, writable: [parent_id, dir_id]")
+	shifts   = also("teamUser, from: team_users, visible: user_id = $actor.id") +
+		also("staff, from: staff_users, visible: user_id = $actor.id") +
+		also("shift, from: shifts, visible: author = $actor.id, writable: [worker, team_user_id, helper]")
 )
 
 var slips = []slip{
@@ -205,6 +213,38 @@ var slips = []slip{
 		name: "lifting a block against oneself beside one's own", line: 6, says: []string{"ACCESS_ESCALATION", "delete from blocks"},
 		board: notBlocked + also("block, from: blocks, visible: user_id = $actor.id, insert: author = $actor.id, writable: [user_id]"),
 		more:  blockAndUnblock,
+	},
+	{
+		name: "lifting a block that an administrator has made", line: 6,
+		says: []string{"ACCESS_ESCALATION", "delete from blocks"},
+		board: notBlocked + also("block, from: blocks, visible: user_id = $actor.id, writable: [author, user_id], "+
+			"insert: user_id = $actor.id OR $actor.role = 'admin'"),
+		more: "mutations: [" + muteAndUnmute + ", {name: ban, entity: block, " +
+			`insert: {author: $a, user_id: $u}, guard: actor.claims.role == "admin"}]`,
+	},
+	{
+		name: "lifting a block that another has made", line: 6,
+		says:  []string{"ACCESS_ESCALATION", "delete from blocks"},
+		board: notBlocked + also("block, from: blocks, visible: user_id = $actor.id"),
+		more:  "mutations: [" + strings.Replace(muteAndUnmute, "$a,", "$actor.id,", 1) + "]",
+	},
+	{
+		name: "lifting a ban beside a pause of one's own", line: 6,
+		says: []string{"ACCESS_ESCALATION", "delete from bans"},
+		board: "visible: shared AND id NOT IN (SELECT board_id FROM bans WHERE user_id = $actor.id)" +
+			also("ban, from: bans, visible: user_id = $actor.id"),
+		more: "mutations: [{name: pause, entity: ban, insert: {user_id: $actor.id, board_id: 1}, " +
+			"guard: authenticated}, {name: resume, entity: ban, delete: true, guard: authenticated}]",
+	},
+	{
+		name: "reference to a membership", board: ownBoards + shifts, line: 8, inDatabase: true,
+		says: []string{"REFERENCE_UNCHECKED", `"worker" IN VISIBLE teamUser`},
+		more: "mutations: [{name: m, entity: shift, update: {worker: $w}, guard: authenticated}]",
+	},
+	{
+		name: "reference to a membership by its name", board: ownBoards + shifts, line: 8, inDatabase: true,
+		says: []string{"REFERENCE_UNCHECKED", `"team_user_id" IN VISIBLE teamUser`},
+		more: "mutations: [{name: m, entity: shift, update: {team_user_id: $w}, guard: authenticated}]",
 	},
 	{name: "table of a parent", board: "visible: workspace_id IN (SELECT id FROM workspaces)", line: 3, says: []string{"SUBQUERY_UNFILTERED"}},
 	{

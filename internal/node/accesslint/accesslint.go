@@ -26,6 +26,8 @@ var (
 	authority   = regexp.MustCompile(`own(er|s)|admin|role|manage|moderat|staff|superuser|permission|creator|created_?by|author`)
 	privilege   = regexp.MustCompile(`(?i)^(is_?)?(admin|superuser|staff|roles?|permissions)(_?id)?$`)
 	peopleTable = regexp.MustCompile(`(user|profile|member|membership)s?$`)
+	bannedUser  = regexp.MustCompile(
+		`(\b|_|user)(bans?|suspensions?|(banned|suspended)_?users?)\.user_?id$|\.(banned|blocked|suspended)(_?user)?(_?id)?$`)
 )
 
 type reference struct{ entity, column string }
@@ -36,6 +38,8 @@ type linter struct {
 	rules    map[string]condition
 	reads    map[string][]read    // by table
 	parents  map[reference]string // the entities that includes refer to
+	// keys is nil without a database.
+	keys *keyWalk
 }
 
 // Check finds the mutations with which clients could give themselves access, and the unchecked
@@ -79,7 +83,7 @@ func tableOf(e declared.Entity) string {
 }
 
 func newLinter(cfg declared.All) *linter {
-	l := &linter{newActorProof(cfg), map[string]declared.Entity{}, map[string]condition{}, map[string][]read{}, map[reference]string{}}
+	l := &linter{newActorProof(cfg), map[string]declared.Entity{}, map[string]condition{}, map[string][]read{}, map[reference]string{}, nil}
 	for _, e := range cfg.Entities {
 		l.entities[strings.ToLower(e.Name)] = e
 	}
@@ -305,12 +309,36 @@ func (w ruledWrite) concernsOthers(r read) bool {
 	return len(r.users) > 0 && slices.ContainsFunc(ownerColumns(w.rules...), isOther)
 }
 
-// undoesOwnInsert reports whether a write deletes only rows that name its user as their maker: an
-// insert sets their column to $actor.id, as with blocker_id.
+// undoesOwnInsert reports whether a write deletes only rows that its user has made. An insert must
+// name its user as their maker, as with blocker_id, and the delete must test every such column.
 func (l *linter) undoesOwnInsert(w ruledWrite) bool {
 	owners := ownerColumns(w.rules...)
 	return w.operation == "delete" && slices.ContainsFunc(l.openWrites(), func(m declared.Mutation) bool {
-		namesMaker := func(column string) bool { return m.Insert[column] == any(actorID) }
-		return m.Entity == w.entity.Name && slices.ContainsFunc(owners, namesMaker)
+		var makers []string
+		for column, value := range m.Insert {
+			if value == any(actorID) {
+				makers = append(makers, strings.ToLower(column))
+			}
+		}
+		isTested := func(column string) bool { return slices.Contains(owners, column) }
+		namesMaker := func(column string) bool { return l.namesMaker(tableOf(w.entity), column) }
+		return m.Entity == w.entity.Name && all(makers, isTested) && slices.ContainsFunc(makers, namesMaker)
 	})
+}
+
+// namesMaker reports whether a column has the user who made a row, as far as the declarations show.
+// That is not so if a mutation stores other users there. The backend may do that too, in a column
+// that is named for the subject of a ban.
+func (l *linter) namesMaker(table, column string) bool {
+	for _, m := range plainWrites(l.cfg) {
+		for _, values := range []map[string]any{m.Insert, m.Update} {
+			for name, value := range values {
+				isSame := strings.EqualFold(name, column) && tableOf(l.cfg.EntityNamed(m.Entity)) == table
+				if isSame && value != any(actorID) {
+					return false
+				}
+			}
+		}
+	}
+	return !bannedUser.MatchString(table + "." + column)
 }

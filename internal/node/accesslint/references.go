@@ -35,6 +35,7 @@ func (r Reference) Finding() finding.Finding {
 // test, because users share things with people whose rows they cannot see.
 func UncheckedReferences(cfg declared.All, schema Schema) (found []Reference) {
 	l, keys := newLinter(cfg), newKeyWalk(cfg, schema)
+	l.keys = keys
 	parentOf := func(e declared.Entity, column string) declared.Entity {
 		if parent := l.parentByName(e, column); parent.Name != "" {
 			return parent
@@ -77,7 +78,7 @@ func (l *linter) parentByName(e declared.Entity, column string) declared.Entity 
 // privateEntity returns one of a table's entities if each of them hides rows from some users, and
 // those rows are not users. Otherwise it returns the zero value.
 func (l *linter) privateEntity(entities ...declared.Entity) declared.Entity {
-	isPrivate := func(e declared.Entity) bool { return l.mentionedIn(e.Visible) && !holdsUsers(e) }
+	isPrivate := func(e declared.Entity) bool { return l.mentionedIn(e.Visible) && !l.holdsUsers(e) }
 	if len(entities) == 0 || !all(entities, isPrivate) {
 		return declared.Entity{}
 	}
@@ -86,9 +87,14 @@ func (l *linter) privateEntity(entities ...declared.Entity) declared.Entity {
 }
 
 // holdsUsers reports whether an entity's table is named like one of users, or has the user's id as
-// its own.
-func holdsUsers(e declared.Entity) bool {
-	return userTable.MatchString(tableOf(e)) || slices.ContainsFunc(outermostTests(parse(e.Visible)), func(t syntax.Test) bool {
+// its own. Only the database shows that a table with such a name has memberships.
+func (l *linter) holdsUsers(e declared.Entity) bool {
+	isNamed := userTable.MatchString(tableOf(e))
+	if isNamed && l.keys != nil {
+		t := l.keys.schema.Table(e.From)
+		isNamed = t == nil || l.keys.isUserTable(t.Identity())
+	}
+	return isNamed || slices.ContainsFunc(outermostTests(parse(e.Visible)), func(t syntax.Test) bool {
 		return hasName(equatedColumns(t, actorID[1:]), "id")
 	})
 }

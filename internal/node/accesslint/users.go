@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/base/snake"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query/syntax"
@@ -44,8 +45,36 @@ func (w *keyWalk) requireUser(compared tableColumn) {
 // foreign keys lead from it to such a column.
 func (w *keyWalk) holdsUserID(c tableColumn) bool {
 	origins := w.origins(c)
-	root := origins[len(origins)-1].table
-	return userTable.MatchString(root.Table) || slices.Contains(w.userTables(), root)
+	return w.isUserTable(origins[len(origins)-1].table)
+}
+
+// isUserTable reports whether the rows of a table are users, by its name or by references to it.
+func (w *keyWalk) isUserTable(name row.Name) bool {
+	return userTable.MatchString(name.Table) && !w.linksUsers(name) || slices.Contains(w.userTables(), name)
+}
+
+// linksUsers recognizes a table of memberships such as project_users. It refers to a user, and to
+// what its name begins with. A table of profiles such as app_users has no app_id, and one of
+// accounts such as tenant_users refers to no user.
+func (w *keyWalk) linksUsers(name row.Name) bool {
+	t := w.schema.Table(name.String())
+	if t == nil {
+		return false
+	}
+	prefix := strings.ToLower(userTable.ReplaceAllString(name.Table, ""))
+	group := strings.TrimSuffix(strings.ReplaceAll(prefix, "_", ""), "s")
+	var hasUser, hasGroup bool
+	for i, c := range t.Columns {
+		stem := snake.IDStem(c.Name)
+		switch {
+		case stem == "" || slices.Equal(t.Key, []int{i}):
+		case stem == "user" || stem == "member":
+			hasUser = true
+		case group != "" && (strings.HasSuffix(group, stem) || strings.HasPrefix(stem, group)):
+			hasGroup = true // as in shop_project_users.project_id and org_users.organization_id
+		}
+	}
+	return hasUser && hasGroup
 }
 
 // findUserTables returns the tables to which foreign keys lead from a column named user_id, or from
