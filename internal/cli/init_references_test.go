@@ -22,6 +22,31 @@ func TestInitLetsClientsSetNoReferenceThatItCannotCheck(t *testing.T) {
 	}
 }
 
+func TestInitSuggestsRulesThatStartForAKeyThatIsAReference(t *testing.T) {
+	t.Parallel()
+	for _, columns := range []string{
+		"node_id integer PRIMARY KEY, user_id text",
+		"node_id integer PRIMARY KEY, user_id text REFERENCES users, title text",
+		"node_id integer PRIMARY KEY REFERENCES nodes, user_id text REFERENCES users, title text",
+		"node_id integer, user_id text REFERENCES users, title text, PRIMARY KEY (node_id, user_id)",
+		"node_id integer PRIMARY KEY, user_id text, title text, other integer REFERENCES nodes",
+		"node_id uuid PRIMARY KEY, user_id text, title text",
+		"node_id integer, line integer, user_id text, title text, PRIMARY KEY (node_id, line)",
+	} {
+		t.Run(columns, func(t *testing.T) {
+			t.Parallel()
+			yaml := acceptedProject(t, `CREATE TABLE nodes (id integer PRIMARY KEY, user_id text);
+				CREATE TABLE notes (`+columns+`)`)
+			if _, _, err := tw(t, nil, "check", "-c", writeConfig(t, yaml)); err != nil {
+				t.Errorf("%v in\n%s", err, yaml)
+			}
+			if strings.Contains(yaml, "createNote") {
+				wantInText(t, yaml, "node_id: $node_id")
+			}
+		})
+	}
+}
+
 func TestInitGivesBansNoMutations(t *testing.T) {
 	t.Parallel()
 	const ban = "user_id text REFERENCES users, creator_id text REFERENCES users, ends_at datetime"

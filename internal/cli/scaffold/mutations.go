@@ -159,6 +159,7 @@ func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, 
 	}
 	for i, c := range t.Def.Columns {
 		name, key, now := snake.Case(c.Name), slices.Contains(t.Def.Key, i), p.now(t, c)
+		isOwnKey := key && !refers(p.shapes[t.Name].keys, c.Name) // A generated reference is arbitrary.
 		// Under row-level security, a statement may name only the granted columns.
 		mayInsert := !e.hasPolicies() || slices.Contains(access.Insert.Columns, c.Name)
 		mayUpdate := !e.hasPolicies() || slices.Contains(access.Update.Columns, c.Name)
@@ -176,8 +177,8 @@ func (p *Plan) assignments(e *Entity, access *rls.Table, chat speaker) (insert, 
 			if !key && editorName.MatchString(name) {
 				update.set(c.Name, "$actor.id")
 			}
-		case key && p.generatesKey(c):
-		case key && mayInsert && takesUUID(t, c):
+		case isOwnKey && p.generatesKey(c):
+		case isOwnKey && mayInsert && takesUUID(t, c):
 			insert.set(c.Name, "$new.uuid")
 		case now != "" && (createdName.MatchString(name) || updatedName.MatchString(name)):
 			if mayInsert && (c.Default == "" || sqldialect.Of(p.db.Engine).DynamicTypes) {
