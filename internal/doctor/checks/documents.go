@@ -13,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/timeformat"
 	"github.com/tidewire/tidewire/internal/node/documents"
 	"github.com/tidewire/tidewire/internal/server"
 	"github.com/tidewire/tidewire/internal/server/config"
@@ -165,8 +166,25 @@ func (x *examination) updatesTable(ctx context.Context, db feed.Database, subjec
 	if err := x.documentCascade(ctx, db, subject, t); err != nil {
 		return err
 	}
+	if err := x.touchUnit(ctx, subject, doc, t.Entity); err != nil {
+		return err
+	}
 	x.documentGrantsInMySQL(ctx, subject, doc, t)
 	return x.documentGrants(ctx, db, subject, doc, t)
+}
+
+// touchUnit reports a touch column of numbers that cannot be set, because nothing shows its unit.
+func (x *examination) touchUnit(ctx context.Context, subject declaration, doc config.Document, t *row.Table) error {
+	if doc.Touch == "" || !timeformat.NeedsUnit(t.Columns[t.Column(doc.Touch)]) {
+		return nil
+	}
+	c := t.Columns[t.Column(doc.Touch)]
+	unit, err := timeformat.Unit(ctx, sqldialect.Latest{DB: x.db}, t, c)
+	if unit == "" && err == nil {
+		problem := fmt.Sprintf("%s: touch is not set, because %s", subject, timeformat.UnknownUnit(t, c))
+		x.warn("DOCUMENT_TOUCH_WITHOUT_UNIT", subject.name, problem, documents.UnitFix)
+	}
+	return err
 }
 
 func (x *examination) documentGrants(ctx context.Context, db feed.Database, subject declaration, doc config.Document, t documents.Tables) error {

@@ -1,7 +1,6 @@
 package documents
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,6 +20,8 @@ import (
 	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/write"
+	"github.com/tidewire/tidewire/mutation"
+	"github.com/tidewire/tidewire/wire"
 )
 
 const (
@@ -237,7 +238,12 @@ func (l *layout) storedTime(ctx context.Context, tx write.Tx, at time.Time) (row
 	if err != nil {
 		return row.Value{}, err
 	}
-	stored.Format = cmp.Or(stored.Format, timeformat.Of(l.Entity.Columns[column]))
+	if stored.Format == "" {
+		stored.Format, err = l.formatOf(ctx, tx, l.Entity.Columns[column])
+		if err != nil {
+			return row.Value{}, err
+		}
+	}
 	raw, err := stored.Present(at)
 	if err != nil {
 		return row.Value{}, err
@@ -249,4 +255,22 @@ func (l *layout) storedTime(ctx context.Context, tx write.Tx, at time.Time) (row
 	var text string
 	err = json.Unmarshal(raw, &text)
 	return row.TextValue(text), err
+}
+
+// UnitFix says what to do about a touch column of numbers whose unit is unknown.
+const UnitFix = "store a time in one of its rows, " +
+	"or give it the default (unixepoch()) or (unixepoch() * 1000)"
+
+// formatOf returns the format of a column whose newest rows have no time. It refuses to guess the
+// unit of a number, because a time in the wrong one is off by millennia.
+func (l *layout) formatOf(ctx context.Context, tx write.Tx, c row.Column) (string, error) {
+	if !timeformat.NeedsUnit(c) {
+		return timeformat.Of(c), nil
+	}
+	unit, err := timeformat.Unit(ctx, tx, l.Entity, c)
+	if unit == "" && err == nil {
+		cause := timeformat.UnknownUnit(l.Entity, c)
+		err = &mutation.Refusal{Code: wire.CodeInputInvalid, Message: cause + ": " + UnitFix}
+	}
+	return unit, err
 }
