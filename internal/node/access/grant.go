@@ -22,7 +22,12 @@ type Grant struct {
 	Session   bool
 	Data      json.RawMessage
 	Revoked   func() bool
+	// ByBackend means that a backend listens in the name of the actor, who is not connected.
+	ByBackend bool
 }
+
+// IsBackend reports whether a connection is a backend's, with or without a user's permissions.
+func (g *Grant) IsBackend() bool { return g != nil && (g.ByBackend || Trusted(g.Actor)) }
 
 // Expired reports whether the grant must be decided again. No grant never expires.
 func (g *Grant) Expired(now time.Time) bool {

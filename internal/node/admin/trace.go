@@ -11,7 +11,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/activity"
 	"github.com/tidewire/tidewire/internal/hub"
-	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/endpoints"
 	"github.com/tidewire/tidewire/internal/node/protocol/dialect"
 	"github.com/tidewire/tidewire/internal/node/session"
@@ -137,7 +136,7 @@ func (o observer) Sent(s *session.Session, said dialect.Said) {
 }
 
 func (o observer) Rejected(s *session.Session, c wire.Command, err error) {
-	if !access.Trusted(s.Actor()) { // an operator's tail is not the actor's doing
+	if !s.IsBackend() { // an operator's tail is not the actor's doing
 		o.rejections.add(o.event(s, c.Type, nameIn(c)).failed(err))
 	}
 }

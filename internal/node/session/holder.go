@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/top"
 	"github.com/tidewire/tidewire/internal/hub"
-	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/clients"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -73,7 +72,7 @@ func (h *Holder) List(f clients.Filter) (found []clients.Connection) {
 func (h *Holder) Describe(s *Session, subscriptions int) clients.Connection {
 	conn, actor := s.Conn(), s.Actor()
 	c := clients.Connection{
-		Serial: conn.ID(), Actor: actor, Backend: access.Trusted(actor), Protocol: h.ProtocolOf(conn),
+		Serial: conn.ID(), Actor: actor, Backend: s.IsBackend(), Protocol: h.ProtocolOf(conn),
 		Since: s.Since(), Close: s.interrupt,
 	}
 	c.Session, _ = s.Identity()

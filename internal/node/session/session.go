@@ -74,6 +74,9 @@ func (s *Session) Actor() access.Actor {
 	return access.Actor{}
 }
 
+// IsBackend reports whether the connection was opened with a backend key.
+func (s *Session) IsBackend() bool { return s.grant().IsBackend() }
+
 // Identity implements [source.Client].
 func (s *Session) Identity() (id, member string) {
 	s.mu.Lock()

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"github.com/tidewire/tidewire/internal/node/access"
 	"github.com/tidewire/tidewire/internal/node/webhooks"
 )
 
@@ -11,7 +10,7 @@ func (s *Session) trackWebhooks() {
 	service := s.server.Webhooks
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.granted == nil || s.granted.Actor.ID == "" || access.Trusted(s.granted.Actor) {
+	if s.granted == nil || s.granted.Actor.ID == "" || s.granted.IsBackend() {
 		return
 	}
 	service.Track(&s.connected, webhooks.Subject{Actor: s.granted.Actor.ID}, !s.is(closed), service.Connection(), nil)

@@ -85,8 +85,7 @@ func (sv server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	defer watcher.Wait()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	hasBackendKey := access.Trusted(stream.Session.Actor()) || r.URL.Query().Has("actor")
-	if hasBackendKey {
+	if stream.Session.IsBackend() {
 		watcher.Go(func() {
 			for tick := time.Tick(keyRecheck); ; {
 				select {
@@ -142,12 +141,13 @@ func (sv server) admitEvents(r *http.Request, arrival *clients.Arrival) (*access
 	return grant, err
 }
 
-// backendGrant makes a backend's stream that of the user in ?actor=, who may be anonymous. Without
-// that parameter, the stream bypasses guards.
+// backendGrant gives a backend's stream the permissions of the user in ?actor=, who may be
+// anonymous. Without that parameter, the stream bypasses guards.
 func (sv server) backendGrant(r *http.Request) (*access.Grant, error) {
 	actor, err := actorjson.Parse([]byte(r.URL.Query().Get("actor")))
 	if !r.URL.Query().Has("actor") {
 		actor = access.Trust(actor)
 	}
-	return &access.Grant{Actor: actor, Revoked: func() bool { return sv.Admin.Revoked(r) }}, err
+	revoked := func() bool { return sv.Admin.Revoked(r) }
+	return &access.Grant{Actor: actor, ByBackend: true, Revoked: revoked}, err
 }
