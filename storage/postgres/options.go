@@ -115,7 +115,7 @@ type Database struct {
 	watch    watch // of Run
 	coverage coverage
 	tables   registry
-	ddl      sync.Mutex // held while a table is added to the publication
+	ddl      sync.Mutex // held while the publication is created
 
 	mu          sync.Mutex // guards below
 	stats       Stats

@@ -14,8 +14,16 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
-// coverFor is how long Table tries to get the lock for adding a table to the publication.
-const coverFor = 30 * time.Second
+const (
+	// coverFor is how long Table tries to get the lock for adding a table to the publication.
+	coverFor = 30 * time.Second
+	// writerWait is how long that lock may make writers wait. If their own transactions take longer,
+	// it could never be had in that time, and so gets up to longestWriterWait.
+	writerWait        = 100 * time.Millisecond
+	longestWriterWait = time.Second
+)
+
+var errSlowWriters = errors.New("its writers have long transactions")
 
 // ensurePublication creates the publication if it is missing. It does not set
 // publish_via_partition_root. Changes then come under the name of the partition, with its own
@@ -114,41 +122,99 @@ func (d *Database) republished(ctx context.Context) (reason string, err error) {
 // of such a transaction would never be in the stream. In older servers its later changes would be
 // missing too, because the stream remembers that the table was not published.
 //
-// Writers queue behind a lock that waits. So cover waits for at most a second, lets them go first,
-// and tries again.
+// Writers queue behind a lock that waits, so cover asks for it only when it is likely to come soon.
+// It first watches the transactions that hold the table, without a lock, until they have ended. It
+// then watches the next ones too, whose whole duration it sees. If they are short, it takes the
+// lock. So an open transaction or a backfill delays the table, and no writer.
 func (d *Database) cover(ctx context.Context, x *description) error {
+	if err := d.preparePublication(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, coverFor)
+	defer cancel()
+	for attempt := 1; ; attempt++ {
+		err := d.coverWhenQuiet(ctx, x)
+		switch {
+		case err == nil:
+			d.log.Info("table added to the publication", "table", x.name().String(), "publication", d.opts.Publication)
+			return nil
+		case sqlState(err) == "42710": // another process was faster
+			return nil
+		case sqlState(err) == "42501":
+			return d.mayNotPublish(x)
+		case ctx.Err() != nil:
+			return fmt.Errorf("postgres: %s cannot be added to the publication while transactions that have written to it are open: %w", x.name(), err)
+		case sqlState(err) != lockNotAvailable && !errors.Is(err, errSlowWriters):
+			return fmt.Errorf("postgres: %s cannot be added to the publication: %w", x.name(), err)
+		}
+		d.log.Info("waiting for a lock to add the table to the publication", "table", x.name().String())
+		backoff.Sleep(ctx, backoff.Backoff{Initial: time.Second, Max: 8 * time.Second}.Delay(attempt))
+	}
+}
+
+func (d *Database) mayNotPublish(x *description) error {
+	return fmt.Errorf("%w: %s is not in publication %s, and this role may not add it: %s",
+		feed.ErrNoTable, x.name(), d.opts.Publication, d.addToPublication(x.name()))
+}
+
+func (d *Database) preparePublication(ctx context.Context) error {
 	d.ddl.Lock()
 	defer d.ddl.Unlock()
 	if err := d.preflight(ctx); err != nil {
 		return err
 	}
-	if err := d.ensurePublication(ctx); err != nil {
+	return d.ensurePublication(ctx)
+}
+
+// coverWhenQuiet is one attempt of cover. The first lock blocks no writer. It waits beyond the
+// deadlock_timeout, after which PostgreSQL cancels an autovacuum that is in its way. The lock that
+// blocks writers comes last, so a statement that fails never delays them.
+func (d *Database) coverWhenQuiet(ctx context.Context, x *description) error {
+	if err := d.outlastHolders(ctx, x); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, coverFor)
-	defer cancel()
-	table := sqltext.QuoteTable(x.name())
-	sql := "BEGIN; SET LOCAL lock_timeout = '1s'; LOCK TABLE " + table + " IN SHARE ROW EXCLUSIVE MODE; ALTER PUBLICATION " + d.opts.Publication + " ADD TABLE " + table + "; COMMIT"
-	for attempt := 1; ; attempt++ {
-		_, err := d.script(ctx, sql)
-		switch sqlState(err) {
-		case "42710": // another process was faster
-			return nil
-		case "42501":
-			return fmt.Errorf("%w: %s is not in publication %s, and this role may not add it: ALTER PUBLICATION %s ADD TABLE %s", feed.ErrNoTable, x.name(), d.opts.Publication, d.opts.Publication, table)
-		case "55P03": // no lock within a second
-			d.log.Info("waiting for a lock to add the table to the publication", "table", x.name().String())
-			if !backoff.Sleep(ctx, backoff.Backoff{Initial: 100 * time.Millisecond, Max: 3 * time.Second}.Delay(attempt)) {
-				return fmt.Errorf("postgres: %s cannot be added to the publication while transactions that have written to it are open: %w", x.name(), err)
-			}
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("postgres: %s cannot be added to the publication: %w", x.name(), err)
-		}
-		d.log.Info("table added to the publication", "table", x.name().String(), "publication", d.opts.Publication)
-		return nil
+	began := time.Now()
+	if err := d.outlastHolders(ctx, x); err != nil {
+		return err
 	}
+	took := time.Since(began)
+	if took > longestWriterWait {
+		return errSlowWriters
+	}
+	wait := min(max(2*took, writerWait), longestWriterWait)
+	_, err := d.script(ctx, fmt.Sprintf(`BEGIN;
+		SELECT pg_catalog.set_config('lock_timeout', (setting::int + 1000)::text, true)
+			FROM pg_catalog.pg_settings WHERE name = 'deadlock_timeout';
+		LOCK TABLE %[1]s IN SHARE UPDATE EXCLUSIVE MODE; %[2]s;
+		SET LOCAL lock_timeout = %[3]d; LOCK TABLE %[1]s IN SHARE ROW EXCLUSIVE MODE; COMMIT`,
+		sqltext.QuoteTable(x.name()), d.addToPublication(x.name()), wait.Milliseconds()))
+	return err
+}
+
+// holdersSQL selects the transactions whose locks on the tables $1 conflict with those of cover. It
+// leaves out autovacuum, which has no user. Unlike the age of a transaction, any role may see this.
+const holdersSQL = `SELECT DISTINCT virtualtransaction FROM pg_locks l
+	WHERE granted AND relation = ANY ($1::oid[])
+	AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+	AND mode NOT IN ('AccessShareLock', 'RowShareLock', 'SIReadLock')
+	AND NOT EXISTS (SELECT FROM pg_stat_activity a WHERE a.pid = l.pid AND a.usesysid IS NULL)`
+
+// outlastHolders waits until the transactions have ended that now hold a table or its partitions.
+func (d *Database) outlastHolders(ctx context.Context, x *description) error {
+	oids := []uint32{x.OID}
+	for _, partition := range x.Nodes {
+		oids = append(oids, partition.OID)
+	}
+	first, err := d.query(ctx, holdersSQL, oidArray(oids))
+	isFirst := func(holder []string) bool {
+		return slices.ContainsFunc(first, func(other []string) bool { return other[0] == holder[0] })
+	}
+	pause := backoff.Backoff{Initial: 5 * time.Millisecond, Max: 250 * time.Millisecond}
+	for look, holders := 1, first; err == nil && slices.ContainsFunc(holders, isFirst); look++ {
+		backoff.Sleep(ctx, pause.Delay(look))
+		holders, err = d.query(ctx, holdersSQL, oidArray(oids))
+	}
+	return err
 }
 
 // preflight rejects a server on which the feed cannot run, before anything is changed there.
