@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tidewire/tidewire/internal/base/timing"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
 )
@@ -82,13 +81,16 @@ func (m *matcher) retrace(ctx context.Context, behind map[*path]instant) {
 	if len(behind) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, timing.Lookups.Duration())
-	defer cancel()
-	t := m.tracer(sqldialect.Latest{DB: m.Database})
+	changes := map[*path][]*change{}
 	for p, since := range behind {
-		t.start(p, m.ring.since(since, p.table()))
+		changes[p] = m.ring.since(since, p.table())
 	}
-	for p, trail := range t.run(ctx) {
+	// The changes of the ring are visible already, so this needs no snapshot, and cannot fail.
+	trails, _ := m.trace(ctx, changes, func(ctx context.Context, t *tracer) error {
+		t.run(ctx, sqldialect.Latest{DB: m.Database})
+		return nil
+	})
+	for p, trail := range trails {
 		clear(p.hits)
 		p.untraced = nil
 		m.record(p, trail)

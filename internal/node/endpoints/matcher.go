@@ -26,6 +26,7 @@ type matcher struct {
 	ring   ring
 	index  index
 	pacer  pacer
+	stalls stalls
 	// old has the columns without which changes signal widely. named has those that only let paths
 	// ignore updates, and that get the memory which is left.
 	old, named oldColumns
@@ -41,6 +42,7 @@ func newMatcher(s *Service) *matcher {
 		Service: s,
 		index:   index{byID: map[pathID]*path{}, byTable: map[row.Name][]*path{}},
 		pacer:   pacer{perSecond: float64(s.SignalsPerSecond)},
+		stalls:  stalls{db: sqldialect.Latest{DB: s.Database}, ended: map[row.Name]chan struct{}{}},
 		old:     newOldColumns(store, store.Need),
 		named:   newOldColumns(store, store.Prefer),
 		open:    map[*subscription]struct{}{},
@@ -56,6 +58,7 @@ func (m *matcher) now() instant {
 func (m *matcher) run(ctx context.Context) {
 	sweeps := time.NewTicker(sweepEvery)
 	defer sweeps.Stop()
+	defer m.stalls.repeating.Wait()
 	for {
 		select {
 		case <-m.inbox.wake:
@@ -111,18 +114,17 @@ func (m *matcher) matchChanges(ctx context.Context) {
 	if b == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, timing.Lookups.Duration())
-	defer cancel()
-	var trails map[*path]*trail
-	err := m.Database.Read(ctx, func(snapshot feed.Snapshot) error {
-		t := m.tracer(snapshot)
-		for table, changes := range b.byTable {
-			for _, p := range m.index.byTable[table] {
-				t.start(p, changes)
-			}
+	changes := map[*path][]*change{}
+	for table, ofTable := range b.byTable {
+		for _, p := range m.index.byTable[table] {
+			changes[p] = ofTable
 		}
-		trails = t.run(ctx)
-		return nil
+	}
+	trails, err := m.trace(ctx, changes, func(ctx context.Context, t *tracer) error {
+		return m.Database.Read(ctx, func(snapshot feed.Snapshot) error {
+			t.run(ctx, snapshot)
+			return nil
+		})
 	})
 	if trails == nil {
 		m.Logger.Warn("live endpoints wait for the database", "error", err)
@@ -138,10 +140,28 @@ func (m *matcher) matchChanges(ctx context.Context) {
 	m.evict()
 }
 
-func (m *matcher) tracer(db sqldialect.Selector) *tracer {
-	return &tracer{
-		schema: m.tables.current(), db: db, counts: &m.counts, lacksOldRow: m.reportOldRows,
-		trails: map[*path]*trail{},
+// trace follows changes along their paths. run must run the tracer, or return why it cannot; the
+// trails are nil if it never has. A failed lookup spoils its snapshot, so trace then starts again
+// without the table of that lookup.
+func (m *matcher) trace(
+	ctx context.Context, changes map[*path][]*change, run func(context.Context, *tracer) error,
+) (trails map[*path]*trail, err error) {
+	limited, cancel := context.WithTimeout(ctx, timing.Lookups.Duration())
+	defer cancel()
+	m.stalls.dropEnded()
+	for {
+		t := &tracer{
+			schema: m.tables.current(), stalls: &m.stalls, counts: &m.counts,
+			lacksOldRow: m.reportOldRows, changes: changes,
+		}
+		err = run(limited, t)
+		if t.trails != nil {
+			trails = t.trails
+		}
+		if t.failed == nil || limited.Err() != nil {
+			return trails, err
+		}
+		m.stalls.add(ctx, t.failed)
 	}
 }
 

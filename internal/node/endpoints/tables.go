@@ -19,6 +19,9 @@ const (
 	// checkEvery is the time between two checks for a migration, and before a failure is retried.
 	checkEvery      = 5 * time.Second
 	describeTimeout = 30 * time.Second
+	// describeTurn is how long a description keeps the next one from beginning. So they mostly run
+	// one at a time, but a locked table delays neither the others nor the checks for migrations.
+	describeTurn = 100 * time.Millisecond
 )
 
 // tables describes the names that tickets use, in the background. It describes a name again after a
@@ -43,6 +46,16 @@ type wish struct {
 	updated time.Time
 	// mayLackChanges means that the feed was reset, and may no longer cover the table.
 	mayLackChanges bool
+	// isTaken means that its description is in progress, or about to begin.
+	isTaken bool
+}
+
+// outcome is the result of describing a name. wish is as it was when that became due.
+type outcome struct {
+	name row.Name
+	wish wish
+	*description
+	err error
 }
 
 func newTables(db feed.Database, log *slog.Logger, n *notes) *tables {
@@ -125,8 +138,13 @@ func (t *tables) run(ctx context.Context, invalidate func(*row.Table)) {
 	defer tick.Stop()
 	var catalog dbschema.Cache
 	version := ""
+	outcomes := make(chan outcome)
+	var describing sync.WaitGroup
+	defer describing.Wait()
 	for {
 		select {
+		case o := <-outcomes:
+			t.refresh(o, invalidate)
 		case <-t.wake:
 		case <-tick.C:
 		case <-ctx.Done():
@@ -144,8 +162,29 @@ func (t *tables) run(ctx context.Context, invalidate func(*row.Table)) {
 			t.describeAgain(false)
 		}
 		for name, w := range t.takeDue() {
-			t.refresh(ctx, name, w, invalidate)
+			describing.Go(func() { t.describe(ctx, outcome{name: name, wish: w}, outcomes) })
+			select {
+			case o := <-outcomes:
+				t.refresh(o, invalidate)
+			case <-time.After(describeTurn):
+			case <-ctx.Done():
+				return
+			}
 		}
+	}
+}
+
+// describe completes an outcome and sends it, unless ctx ends.
+func (t *tables) describe(ctx context.Context, o outcome, outcomes chan<- outcome) {
+	limited, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	o.description, o.err = describe(limited, t.db, o.name)
+	if ctx.Err() != nil {
+		return
+	}
+	select {
+	case outcomes <- o:
+	case <-ctx.Done():
 	}
 }
 
@@ -154,7 +193,9 @@ func (t *tables) forgetUnused() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	before := len(t.wanted)
-	maps.DeleteFunc(t.wanted, func(_ row.Name, w *wish) bool { return time.Since(w.last) > 2*fullLife })
+	maps.DeleteFunc(t.wanted, func(_ row.Name, w *wish) bool {
+		return !w.isTaken && time.Since(w.last) > 2*fullLife
+	})
 	if len(t.wanted) == before {
 		return before > 0
 	}
@@ -178,8 +219,9 @@ func (t *tables) takeDue() map[row.Name]wish {
 	defer t.mu.Unlock()
 	due := map[row.Name]wish{}
 	for name, w := range t.wanted {
-		if !w.due.After(now) {
+		if !w.isTaken && !w.due.After(now) {
 			due[name] = *w
+			w.isTaken = true
 			w.due = now.Add(min(max(now.Sub(w.first), 2*checkEvery), fullLife))
 			w.mayLackChanges = false
 		}
@@ -187,18 +229,12 @@ func (t *tables) takeDue() map[row.Name]wish {
 	return due
 }
 
-// refresh describes a name. w is its wish as it was when that became due.
-func (t *tables) refresh(ctx context.Context, name row.Name, w wish, invalidate func(*row.Table)) {
-	limited, cancel := context.WithTimeout(ctx, describeTimeout)
-	defer cancel()
-	before := t.current()
-	d, err := describe(limited, t.db, name)
-	if err != nil {
-		if ctx.Err() != nil {
-			return
-		}
-		t.log.Warn("describing a table for live endpoints failed", "table", name.Table, "error", err)
-		t.retry(name, w.mayLackChanges)
+// refresh puts a new description into the schema.
+func (t *tables) refresh(o outcome, invalidate func(*row.Table)) {
+	t.release(o)
+	name, w, d, before := o.name, o.wish, o.description, t.current()
+	if o.err != nil {
+		t.log.Warn("describing a table for live endpoints failed", "table", name.Table, "error", o.err)
 		if before.byName[name] != nil && !w.mayLackChanges {
 			return
 		}
@@ -229,11 +265,17 @@ func (t *tables) refresh(ctx context.Context, name row.Name, w wish, invalidate 
 	}
 }
 
-// retry makes a name due at the next check.
-func (t *tables) retry(name row.Name, mayLackChanges bool) {
+// release lets a name be described again. After a failure, that is due at the next check.
+func (t *tables) release(o outcome) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	w := t.wanted[name] // Only the caller's goroutine deletes names.
-	w.due = time.Now().Add(checkEvery / 2)
-	w.mayLackChanges = w.mayLackChanges || mayLackChanges
+	w := t.wanted[o.name] // A taken name is never deleted.
+	w.isTaken = false
+	if o.err != nil {
+		w.due = time.Now().Add(checkEvery / 2)
+		w.mayLackChanges = w.mayLackChanges || o.wish.mayLackChanges
+	}
+	if w.due.IsZero() { // A migration or a reset has come meanwhile.
+		nudge(t.wake)
+	}
 }

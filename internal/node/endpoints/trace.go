@@ -3,7 +3,9 @@ package endpoints
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -34,11 +36,15 @@ type walker struct {
 // tracer follows changes along paths.
 type tracer struct {
 	schema *schema
-	db     sqldialect.Selector
+	stalls *stalls
 	counts *counts
 	// lacksOldRow is called when the feed has left out a needed cell of a change.
 	lacksOldRow func(*change)
+	changes     map[*path][]*change
 
+	// Set by run.
+	db      sqldialect.Selector
+	failed  *lookup // the first that the database has failed; no other runs after it
 	walkers []walker
 	trails  map[*path]*trail
 }
@@ -102,7 +108,11 @@ func appendOnce(changes []*change, c *change) []*change {
 }
 
 // run walks all paths to their ends.
-func (t *tracer) run(ctx context.Context) map[*path]*trail {
+func (t *tracer) run(ctx context.Context, db sqldialect.Selector) {
+	t.db, t.failed, t.trails = db, nil, map[*path]*trail{}
+	for p, changes := range t.changes {
+		t.start(p, changes)
+	}
 	for step := 0; len(t.walkers) > 0; step++ {
 		t.walkers = t.advance(ctx, step)
 	}
@@ -111,7 +121,6 @@ func (t *tracer) run(ctx context.Context) map[*path]*trail {
 			return cmp.Compare(a.batch.stamp, b.batch.stamp)
 		})
 	}
-	return t.trails
 }
 
 // advance hashes the rows that are at the end of their paths, and returns the rows of the next step
@@ -141,10 +150,7 @@ func (t *tracer) advance(ctx context.Context, step int) (next []walker) {
 		}
 	}
 	for _, l := range lookups {
-		t.counts.lookups.Add(1)
-		if err := l.run(ctx, t.db, t.schema.table(l.table)); err != nil {
-			t.counts.lookupFailures.Add(1)
-		}
+		t.look(ctx, l)
 	}
 	for _, w := range waiting {
 		rows := w.lookup.rows[w.value]
@@ -157,6 +163,26 @@ func (t *tracer) advance(ctx context.Context, step int) (next []walker) {
 		}
 	}
 	return next
+}
+
+// look runs a lookup, unless its table is stalled. It gets a quarter of the time that is left, so
+// that locked tables leave time for the others.
+func (t *tracer) look(ctx context.Context, l *lookup) {
+	if t.failed != nil || t.stalls.has(l.table) {
+		return
+	}
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/4)
+	defer cancel()
+	t.counts.lookups.Add(1)
+	err := l.run(ctx, t.db, t.schema.table(l.table))
+	if err == nil {
+		return
+	}
+	t.counts.lookupFailures.Add(1)
+	if !errors.Is(err, errNoLookup) {
+		t.failed = l
+	}
 }
 
 // read returns some cells of a walker's row, with their folded values. It returns nil if the walk
