@@ -24,6 +24,7 @@ const shell = (command: string) =>
 
 let browser: Browser
 let url: string
+let tidewireUrl: string
 let startTidewire: () => Promise<ChildProcess>
 let tidewire: ChildProcess
 
@@ -48,6 +49,7 @@ async function startMysql(): Promise<string> {
 beforeAll(async () => {
   const [appPort, port] = [await freePort(), await freePort()]
   url = `http://localhost:${appPort}`
+  tidewireUrl = `http://127.0.0.1:${port}`
   const blocks = blocksOf('laravel', appPort, port)
 
   installLocked('laravel', folder, '--legacy-peer-deps')
@@ -155,6 +157,9 @@ it('a change reaches pages of each kind, and an event reaches the others', async
     expect(tab.problems).toEqual([])
     await screenshot(tab, { path: `${screenshotFolder('laravel')}/${index}.png` })
   }
+  const { key } = await (await fetch(`${tidewireUrl}/dev.json`)).json()
+  const routes = await fetch(`${tidewireUrl}/v1/endpoints`, { headers: { Authorization: `Bearer ${key}` } })
+  expect(await routes.text()).toMatch(/"\/api\/tasks".*"\/inertia".*"\/livewire\/[\w.-]+".*"\/tasks"/)
 
   const other = await open(bob)
   for (const tab of [ann, other]) expect(await listen(tab, `private('team.1')`)).toBe('subscribed')

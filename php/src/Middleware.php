@@ -41,7 +41,7 @@ class Middleware
         $isInBody = str_contains($response->getContent(), $trace->placeholder);
         $ticket = '';
         if ($isAccepted && ($isLive || $isInBody)) {
-            $ticket = $trace->ticket();
+            $ticket = $trace->ticket($this->routeOf($request));
         }
         if ($isInBody) {
             $this->replaceInBody($response, $trace->placeholder, $ticket);
@@ -52,6 +52,18 @@ class Middleware
         } elseif ($isRead) {
             $response->setVary('Tidewire-Live', replace: false);
         }
+    }
+
+    /** Returns the route's template. All of Livewire's updates have one route, so they get their components' names. */
+    private function routeOf(Request $request): string
+    {
+        if (! $request->routeIs('*livewire.update')) {
+            return '/'.ltrim($request->route()?->uri() ?? $request->path(), '/');
+        }
+        $nameOf = fn (array $component) => data_get(json_decode($component['snapshot']), 'memo.name');
+        $names = rescue(fn () => collect($request->input('components'))->map($nameOf)->unique()->implode(','), '', false);
+
+        return '/livewire/'.str_replace('::', '.', $names);
     }
 
     private function replaceInBody(Response $response, string $placeholder, string $ticket): void

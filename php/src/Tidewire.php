@@ -28,12 +28,12 @@ class Tidewire
     }
 
     /** Posts JSON to Tidewire's HTTP API, and returns the response. It throws unless that succeeds. */
-    public static function post(string $path, string $json, float $seconds = 2): array
+    public static function post(string $path, string $json, float $seconds = 2, array $headers = []): array
     {
         $url = rtrim(config('tidewire.url'), '/')."/v1/$path";
         $context = stream_context_create(['http' => [
             'method' => 'POST',
-            'header' => ['Authorization: Bearer '.config('tidewire.key'), 'Content-Type: application/json'],
+            'header' => ['Authorization: Bearer '.config('tidewire.key'), 'Content-Type: application/json', ...$headers],
             'content' => $json,
             'timeout' => $seconds,
             'ignore_errors' => true,

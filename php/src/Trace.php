@@ -2,7 +2,7 @@
 
 namespace Tidewire;
 
-use Illuminate\Database\Connection;
+use Illuminate\Database\{Connection, MySqlConnection};
 use Illuminate\Database\Events\QueryExecuted;
 
 /** The state of one request: its statements, and the calls that wait for its end. */
@@ -11,12 +11,14 @@ class Trace
     private const TIMEOUT_MS = 250;
     private const MAX_BYTES = 900_000;
     private const MAX_PARAM_BYTES = 1000;
+    private const MAX_ROUTE_BYTES = 500;
     private const UNKNOWN = '{"sql":""}'; // Tidewire cannot parse it, so the ticket expires soon.
 
     public string $placeholder;
     public array $afterwards = []; // The keys are the ids of users, so that each is checked once.
     private int $began;
     private int $bytes = 0;
+    private ?string $database = null; // It is set only on MySQL.
     private array $statements = []; // The keys are the JSON of each statement.
 
     public function __construct()
@@ -45,18 +47,24 @@ class Trace
         $isElsewhere = $query->connection->getDatabaseName() !== app('db')->getDatabaseName();
         if ($isElsewhere || $this->bytes > self::MAX_BYTES) {
             $json = self::UNKNOWN;
+        } elseif ($query->connection instanceof MySqlConnection) {
+            $this->database = $query->connection->getDatabaseName();
         }
         $this->statements[$json] = true;
     }
 
     /** Exchanges the statements for a ticket. With the ticket "none", the page polls. */
-    public function ticket(): string
+    public function ticket(string $route): string
     {
         // Tidewire subtracts the age from its own clock, so a later response could miss a change.
         $deadline = hrtime(true) + self::TIMEOUT_MS * 1e6;
         $ageMs = ceil(($deadline - $this->began) / 1e6);
         $body = sprintf('{"age_ms":%d,"statements":[%s]}', $ageMs, implode(',', array_keys($this->statements)));
-        $ticket = rescue(fn () => Tidewire::post('tickets', $body, self::TIMEOUT_MS / 1000)['ticket'], '');
+        $headers = ['Tidewire-Route: '.rawurlencode(substr($route, 0, self::MAX_ROUTE_BYTES))];
+        if ($this->database !== null) {
+            $headers[] = 'Tidewire-Database: '.rawurlencode($this->database);
+        }
+        $ticket = rescue(fn () => Tidewire::post('tickets', $body, self::TIMEOUT_MS / 1000, $headers)['ticket'], '');
         $isInTime = hrtime(true) <= $deadline;
         // Only these characters are safe in HTML, JSON and headers alike.
         $isSafe = preg_match('/^[\w-]+$/D', $ticket);
