@@ -160,7 +160,7 @@ it('both boards follow a write from outside, and a forbidden one is rolled back'
   const seenByBob = await recordTexts(bob.locator('.lanes'))
   await press('Try a forbidden write')
   await picture('optimistic')
-  await shows(bob.getByRole('alert')).toMatch(/Rolled back: .*rules do not allow/)
+  await shows(bob.getByRole('alert')).toMatch(/Rolled back “Not allowed”: .*rules do not allow/)
   await shows(report).toContain('rules do not allow')
   await shows(bob.locator('.lanes')).not.toContain('Not allowed')
   expect((await seenByBob()).join()).toContain('Not allowed')

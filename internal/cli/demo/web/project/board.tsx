@@ -17,6 +17,14 @@ export function Board({ user }: { user: User }) {
   const totals = useLiveQuery(lanes(), { client }).rows
   const { pending, failed } = useOutbox({ client })
 
+  // Failed writes outlast a reload, so one notice stands for them all.
+  const rolledBack = failed.at(-1)
+  const titleOf = ({ id, title }: Partial<Task>) =>
+    title ?? rows.find((task) => task.id === id)?.title ?? `Task ${id}`
+  function dismiss() {
+    for (const write of failed) write.discard()
+  }
+
   // A task is another element in its next lane, which takes over the keyboard's focus.
   const moved = useRef<Task['id']>(undefined)
   function move({ id }: Task, lane: Lane) {
@@ -57,14 +65,15 @@ export function Board({ user }: { user: User }) {
         {status === 'live' && rows.length === 0 && <p className="denied">The server sends no rows.</p>}
       </div>
       <LineForm label="New task" button="Add" onSubmit={(title) => addTaskAs(user, title)} />
-      {failed.map((write) => (
-        <p key={write.key} role="alert" className="denied">
-          Rolled back: {write.error.message}
-          <button type="button" onClick={() => write.discard()}>
+      {rolledBack && (
+        <p key={rolledBack.key} role="alert" className="denied">
+          Rolled back “{titleOf(rolledBack.input as Partial<Task>)}”
+          {failed.length > 1 && ` and ${failed.length - 1} before it`}: {rolledBack.error.message}
+          <button type="button" onClick={dismiss}>
             Dismiss
           </button>
         </p>
-      ))}
+      )}
     </Section>
   )
 }

@@ -6,6 +6,7 @@ import { sleep } from './network.js'
 import { addTaskAs, type User } from './user.js'
 
 const INTRODUCTION = 'Ann and Bob share a project, and each has a real client below. Remove Bob, and watch his screen.'
+const REMOVED = 'Bob is no member of Ann’s project, so he gets nothing. Add him, and watch.'
 const OFFLINE =
   'Bob’s network is cut, and his new task waits on his device. Edit his board or note, reload the page, and go online.'
 
@@ -14,7 +15,7 @@ export function Controls({ ann, bob }: { ann: User; bob: User }) {
   const { rows } = useLiveQuery(members(), { client: ann.client })
   const isRemoved = rows.length > 0 && !rows.some((member) => member.user_id === bob.id)
   const { isOffline } = bob.network
-  const [report, setReport] = useState({ text: isOffline ? OFFLINE : INTRODUCTION, code: '' })
+  const [report, setReport] = useState({ text: isOffline ? OFFLINE : '', code: '' })
   const [isBusy, setBusy] = useState(false)
   const say = (text: string, code = '') => setReport({ text, code })
 
@@ -87,7 +88,7 @@ export function Controls({ ann, bob }: { ann: User; bob: User }) {
         {button('Try a forbidden write', tryForbiddenWrite)}
       </div>
       <p role="status">
-        {report.text} <code>{report.code}</code>
+        {report.text || (isRemoved ? REMOVED : INTRODUCTION)} <code>{report.code}</code>
       </p>
     </section>
   )
