@@ -305,6 +305,15 @@ paths:
       description: The body has at most 1 MiB. spec/endpoints.md has the protocol.
       operationId: issueTicket
       security: [{key: []}]
+      parameters:
+        - name: Tidewire-Route
+          in: header
+          schema: {type: string}
+          description: The route's template, or else the path of the URL. It is percent-encoded.
+        - name: Tidewire-Database
+          in: header
+          schema: {type: string}
+          description: The MySQL databases in which the statements ran, percent-encoded and separated by commas.
       requestBody:
         required: true
         content:
@@ -339,6 +348,24 @@ paths:
                   ticket: {type: string, maxLength: 2000}
                   whole: {type: array, items: {type: string}, description: The tables that are followed without a key.}
                   timed: {type: array, items: {type: string}, description: What is followed by a timer.}
+                  pending:
+                    type: boolean
+                    description: A table is not described yet, so both lists may be incomplete, and the ticket expires soon.
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/endpoints:
+    get:
+      summary: List the routes of live endpoints
+      description: "Roles: view, read, admin. Each node keeps the 200 that were used last."
+      operationId: listEndpoints
+      security: [{key: []}]
+      responses:
+        "200":
+          description: By name.
+          content:
+            application/json:
+              schema:
+                allOf: [{$ref: "#/components/schemas/List"}]
+                properties: {items: {type: array, items: {$ref: "#/components/schemas/EndpointRoute"}}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/channels/{channel}/presence:
     get:
@@ -1622,6 +1649,7 @@ components:
         stream: {type: string}
         object: {type: string}
         ticket: {type: boolean, description: "It waits for the signal of a live endpoint."}
+        route: {type: string, description: "That of the ticket, if its node knows it."}
         queued: {type: integer}
         missed: {type: integer}
         behind: {type: boolean}
@@ -1649,6 +1677,7 @@ components:
         mutation: {type: string}
         rows: {type: array, items: {type: object, properties: {entity: {type: string}, key: {type: string, description: "As JSON. Empty for rows whose keys were not recorded."}}}}
         omitted: {type: integer, description: "The number of rows beyond the first 100."}
+        matchedNone: {type: boolean, description: "It has changed no row. Otherwise, missing rows are not known."}
     AdminOperation:
       type: object
       properties:
@@ -1722,6 +1751,24 @@ components:
         problem: {type: string}
         fix: {type: string, description: "SQL."}
         urgent: {type: boolean, description: "The table is large."}
+    EndpointRoute:
+      type: object
+      properties:
+        id: {type: integer}
+        name: {type: string, description: "Without values, as in /teams/:id/tasks."}
+        tickets: {type: integer}
+        signals: {type: integer}
+        readAt: {type: string, format: date-time, description: "The time of the request that `reads` describes."}
+        reads:
+          type: array
+          description: What the last request depends on.
+          items:
+            type: object
+            properties:
+              name: {type: string, description: "A table, a view, a function or a statement."}
+              followed: {type: string, enum: [key, whole, timer]}
+              cause: {type: string}
+              fix: {type: string}
     MutationStats:
       type: object
       properties:

@@ -144,7 +144,8 @@ type Reply struct {
 	// Harmless tells a client that resumes a live query with [Command.Together] between which
 	// versions no access was revoked.
 	Harmless *Versions `json:"harmless,omitempty"`
-	// ChangedAt identifies the moment of a [TypeChanged]. Only its node can read it.
+	// ChangedAt identifies the moment of a [TypeChanged]. Only its node can read it. A development
+	// server also sets Cause, to a table or to "timer".
 	ChangedAt string `json:"at,omitempty"`
 }
 

@@ -17,7 +17,7 @@ func (n *Node) ticketRoute() rest.Route {
 	if n.endpoints != nil {
 		serve = n.endpoints.Register
 	}
-	return rest.ForBackends(http.MethodPost, "/v1/tickets", serve)
+	return rest.ForBackends(http.MethodPost, endpoints.TicketsPath, serve)
 }
 
 // reportEndpoints adds the metrics and the findings of live endpoints.

@@ -13,6 +13,7 @@ import (
 	"github.com/tidewire/tidewire/internal/base/memory"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/hub"
+	"github.com/tidewire/tidewire/internal/node/endpoints"
 	"github.com/tidewire/tidewire/internal/node/mutations"
 	"github.com/tidewire/tidewire/object"
 	"github.com/tidewire/tidewire/stream"
@@ -65,6 +66,10 @@ type Options struct {
 
 	Reload    func(ctx context.Context) error
 	Profiling bool
+	// EndpointRecord and TellsCauses are those of [endpoints.Config]. A development server sets
+	// them, so that the routes outlast a reload, and pages learn why they refetch.
+	EndpointRecord *endpoints.Record
+	TellsCauses    bool
 	// Judged means that the caller asks package verdict itself, so the node does not. A server
 	// does, because only its file shows what a guard in CEL tests, and has the lines for the
 	// errors. Tests of what odd rules do set it too.

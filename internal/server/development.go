@@ -17,6 +17,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/node"
+	"github.com/tidewire/tidewire/internal/node/endpoints"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/wire"
 )
@@ -35,6 +36,8 @@ type Development struct {
 	Log  *slog.Logger
 
 	Published, Commanded, Listened atomic.Bool // the first steps
+
+	endpoints endpoints.Record // of all its servers
 }
 
 // via is the claim that says what kind of client an actor is. Its values are the subjects of the
@@ -65,12 +68,13 @@ func NewDevelopment(key string, log *slog.Logger) *Development {
 	return d
 }
 
-// open changes who may connect. What the configuration says of tokens holds for those who present
-// one.
+// open changes who may connect, and what signals tell them. What the configuration says of tokens
+// holds for those who present one.
 func (d *Development) open(opts *node.Options, c config.Auth) {
 	if d == nil {
 		return
 	}
+	opts.EndpointRecord, opts.TellsCauses = &d.endpoints, true
 	check, origins := opts.Authenticate, opts.AllowedOrigins
 	verifies := len(c.Verifiers()) > 0 || len(c.APIKeys) > 0
 	opts.Authenticate = func(r *http.Request) (*node.Grant, error) {

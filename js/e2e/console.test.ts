@@ -303,13 +303,17 @@ describe('the console', { timeout: SLOW }, () => {
       onTestFinished(whenChanged(client, ticket, () => {}))
     }
     sql("UPDATE users SET name = 'Lead' WHERE id = 'lead'")
-    await shows(page).toMatch(/Live endpoint\s+ticket.*changed \(ticket\).*subscribe \(ticket\)/s)
+    await shows(page).toMatch(/\(no route\)\s+ticket.*changed \(ticket\).*subscribe \(ticket\)/s)
     expect(await page.locator('main a[href^="#/queries"]').count()).toBe(0)
     await inspect(page, 'tickets')
     await follow(page, 'Overview')
     await page.getByRole('img', { name: /^Endpoint signals\/s, peak (?!0$)/ }).waitFor()
     await shows(page).toContain('Endpoint lookups/s')
     await inspect(page, 'endpoints')
+    await post('tickets', key('wrong'), keyed)
+    await follow(page, 'Endpoints')
+    await shows(page).toMatch(/the API key is wrong.*\(no route\).*by key \S*users/s)
+    await inspect(page, 'routes')
   })
 
   it('signs in once with a link, and explains a rejected token', async () => {

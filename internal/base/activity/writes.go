@@ -18,6 +18,8 @@ type Write struct {
 	Rows        []Row
 	// Omitted counts the rows beyond [MaxRows].
 	Omitted int
+	// MatchedNone means that Rows is empty because the write has changed no row.
+	MatchedNone bool
 }
 
 // Row names a row by its entity and its primary key as JSON. An empty key stands for rows of the

@@ -100,6 +100,8 @@ type site struct {
 	mutations []declared.Mutation
 
 	application *devApplication // nil if nothing is declared
+	// hasEndpoints means that the configuration has what live endpoints need.
+	hasEndpoints bool
 }
 
 func (s *site) declares(mutation string) bool {
@@ -311,7 +313,8 @@ func (d *dev) replace(ctx context.Context, cfg config.Config) error {
 		end()
 		return err
 	}
-	d.now.Store(&site{s, end, tables, rand.Text(), cfg.Mutations, application})
+	hasEndpoints := cfg.Database != "" && len(cfg.BackendKeys) > 0
+	d.now.Store(&site{s, end, tables, rand.Text(), cfg.Mutations, application, hasEndpoints})
 	if before != nil {
 		d.monitor.Stop() // It uses the database of that server.
 		before.end()
@@ -350,7 +353,7 @@ func (d *dev) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		facts := d.facts
-		facts.Application = s.application
+		facts.Application, facts.Endpoints = s.application, s.hasEndpoints
 		rest.Answer(w, facts)
 	default:
 		if r.Method == http.MethodPost {
@@ -456,6 +459,8 @@ func (d *dev) greet(port int) {
 	next := "  " + d.facts.Command
 	if d.now.Load().application != nil {
 		next = "Open that address to view your application as any user."
+	} else if d.now.Load().hasEndpoints {
+		next = "Start your application, and open that address to see its live endpoints."
 	}
 	fmt.Fprintf(d.opts.Stdout, `Tidewire dev on %s
 

@@ -33,6 +33,7 @@ type Facts struct {
 	Database bool              `json:"database"` // with --database
 
 	Application *devApplication `json:"application,omitempty"` // of the present configuration
+	Endpoints   bool            `json:"endpoints"`             // it has a database and a backend key
 }
 
 // devPhone is how other devices of the network open the start page.

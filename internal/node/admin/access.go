@@ -10,6 +10,7 @@ import (
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/base/activity"
 	"github.com/tidewire/tidewire/internal/node/access"
+	"github.com/tidewire/tidewire/internal/node/endpoints"
 )
 
 // permission says who may use a route besides the admin role.
@@ -26,7 +27,8 @@ func permissionOf(r *http.Request) permission {
 		return permission{roles: []access.Role{backend, view, read}}
 	case "GET /v1/audit", "GET /v1/channels", "GET /v1/connections", "GET /v1/connections/{connection}",
 		"GET /v1/actors/{actor}", "GET /v1/rejections", "GET /v1/trace", "GET /v1/queries", "GET /v1/mutations", "GET /v1/operations",
-		"GET /v1/nodes", "GET /v1/samples", "GET /v1/findings", "GET /v1/config", "GET /v1/documents", "GET /v1/durable-streams":
+		"GET /v1/nodes", "GET /v1/samples", "GET /v1/findings", "GET /v1/config", "GET /v1/documents", "GET /v1/durable-streams",
+		"GET /v1/endpoints":
 		return permission{roles: []access.Role{view, read}}
 	case "POST /v1/trace":
 		return permission{roles: []access.Role{view, read}, audited: true}
@@ -85,6 +87,9 @@ func (a *API) Authorize(r *http.Request) (*http.Request, error) {
 		return err
 	})
 	if err != nil {
+		if r.Pattern == endpoints.TicketsPath {
+			a.ticketRejected(r, err)
+		}
 		return r, err
 	}
 	if permissionOf(r).audited {

@@ -119,6 +119,7 @@ func (a *API) Routes() []rest.Route {
 		route("GET", "/v1/trace", a.trace, "actor", "connection"),
 		route("GET", "/v1/documents", a.listDocuments, "prefix", "after", "limit"),
 		route("GET", "/v1/durable-streams", a.listStreams, "prefix", "after", "limit"),
+		route("GET", "/v1/endpoints", a.listEndpoints),
 		route("GET", "/v1/queries", a.listQueries),
 		route("GET", "/v1/queries/{name}/results", a.listResults),
 		route("GET", "/v1/mutations", a.listMutations),

@@ -43,8 +43,10 @@ type Connection struct {
 // Subscription is a subscription of a [Connection].
 type Subscription struct {
 	clients.Subscription
-	// Ticket says that it waits for the signal of a live endpoint. It then has no name.
+	// Ticket says that it waits for the signal of a live endpoint. Route is empty if only
+	// another node knows it.
 	Ticket        bool     `json:"ticket,omitempty"`
+	Route         string   `json:"route,omitempty"`
 	MissingClaims []string `json:"missingClaims,omitempty"`
 	// ShownInput and AsActor are for the roles that may read rows: see [API.asActor].
 	ShownInput string `json:"input,omitempty"`
@@ -86,7 +88,7 @@ func (a *API) describe(holder int, from clients.Connection) Connection {
 	for _, s := range from.Subscriptions {
 		described := Subscription{Subscription: s}
 		if s.Query == endpoints.Name {
-			described = Subscription{Ticket: true}
+			described = Subscription{Ticket: true, Route: s.Input}
 		}
 		c.Subscriptions = append(c.Subscriptions, described)
 	}

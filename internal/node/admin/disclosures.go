@@ -82,6 +82,8 @@ type Write struct {
 	Mutation string       `json:"mutation"`
 	Rows     []WrittenRow `json:"rows,omitempty"`
 	Omitted  int          `json:"omitted,omitempty"` // the number of further rows
+	// MatchedNone tells a write that has changed no row from one whose rows are not known.
+	MatchedNone bool `json:"matchedNone,omitempty"`
 }
 
 // WrittenRow names a row of a [Write].
@@ -104,6 +106,7 @@ func (a *API) listWrites(r *http.Request) (any, error) {
 	var local []Write
 	for _, applied := range slices.Backward(a.Activity.Writes()) {
 		w := Write{Time: applied.Time.UTC(), Node: a.node(), Actor: applied.Actor, Mutation: applied.Name, Omitted: applied.Omitted}
+		w.MatchedNone = applied.MatchedNone
 		for _, row := range applied.Rows {
 			// Rows without a key come after the others, and may include the one that is sought.
 			mayBeSought := row.Key == "" && w.Rows == nil

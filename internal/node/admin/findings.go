@@ -22,12 +22,30 @@ func (a *API) listFindings(r *http.Request) (any, error) {
 	l := gather(a, r, slices.Concat(a.rejectionFindings(), a.claimFindings(r.Context()), a.sourceFindings(), a.documentFindings(), a.storageFindings(r), a.webhookFindings(), a.committedFindings(), a.slowFindings(), a.queryFindings(r), waitFindings(a.node(), a.Activity.Running(0)), a.nodeFindings(), a.memoryFindings(), a.engineFindings(), a.feedFindings(r.Context()), a.configFindings(r)))
 	l.Items = append(l.Items, a.clusterFindings(r, l.Nodes.Asked, l.Nodes.Asked-l.Nodes.Answered)...)
 	l.Items = merge(l.Items, func(f finding.Finding) string { return string(f.Severity) + f.Code + f.Subject + f.Fix }, func(*finding.Finding, finding.Finding) {})
-	counts := map[string]int{}
-	l.Items = slices.DeleteFunc(l.Items, func(f finding.Finding) bool {
-		counts[f.Code]++
-		return counts[f.Code] > maxPerCode
-	})
+	if !a.forwarded(r) {
+		l.Items = abridged(l.Items)
+	}
 	return l, nil
+}
+
+// abridged keeps [maxPerCode] findings of each code, and one that counts the others.
+func abridged(all []finding.Finding) []finding.Finding {
+	totals, seen := map[string]int{}, map[string]int{}
+	for _, f := range all {
+		totals[f.Code]++
+	}
+	kept := all[:0]
+	for _, f := range all {
+		seen[f.Code]++
+		if others := totals[f.Code] - maxPerCode; seen[f.Code] == maxPerCode+1 && others > 1 {
+			message := fmt.Sprintf("%d more findings of this kind are not listed.", others)
+			f = finding.Warn(f.Code, "", message, "Fix the listed ones to see them.").As(f.Severity)
+		}
+		if seen[f.Code] <= maxPerCode+1 {
+			kept = append(kept, f)
+		}
+	}
+	return kept
 }
 
 func who(actor string) string { return cmp.Or(actor, "An anonymous client") }
@@ -38,6 +56,8 @@ func (a *API) rejectionFindings() (found []finding.Finding) {
 		switch {
 		case e.Code == wire.CodeOriginForbidden:
 			found = append(found, originFinding(e))
+		case e.Type == typeTicket:
+			found = append(found, keyFinding(e))
 		case e.Code == wire.CodeGuardFailed:
 			f.Code, f.Message = "GUARD_FAILING", fmt.Sprintf("The guard of %s could not be evaluated.", e.Name)
 			found = append(found, f)

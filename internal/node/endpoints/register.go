@@ -19,6 +19,9 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
+// TicketsPath is where backends post their statements.
+const TicketsPath = "/v1/tickets"
+
 const (
 	maxRequestBytes = 1 << 20
 	maxPending      = 16
@@ -107,6 +110,7 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	d := s.draftOf(in)
 	age := time.Duration(min(*in.AgeMs*float64(time.Millisecond), float64(fullLife)))
 	head := s.clock.ticket(age + time.Since(in.received))
+	head.route = routeID(in.route)
 	key, _ := auth.Token(r)
 	sealed := d.seal(s.sealer, head, key)
 	s.explain(in, d)

@@ -27,6 +27,16 @@ type Route struct {
 	used time.Time
 }
 
+// Add merges what another node knows of the route.
+func (r *Route) Add(other Route) {
+	r.Name = cmp.Or(r.Name, other.Name)
+	r.Tickets += other.Tickets
+	r.Signals += other.Signals
+	if other.ReadAt.After(r.ReadAt) {
+		r.Reads, r.ReadAt = other.Reads, other.ReadAt
+	}
+}
+
 // Read is a table, or something else that a request depends on.
 type Read struct {
 	Name string `json:"name"`
@@ -73,6 +83,16 @@ func (r *Record) Routes() (routes []Route) {
 		routes = append(routes, *route)
 	}
 	return routes
+}
+
+// nameOf returns "" for a route of which this record has no ticket.
+func (r *Record) nameOf(id uint32) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if route := r.routes[id]; route != nil {
+		return route.Name
+	}
+	return ""
 }
 
 // noteSignal counts a signal for the route of its ticket, which is zero if that was unreadable. It

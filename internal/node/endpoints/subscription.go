@@ -3,6 +3,7 @@ package endpoints
 import (
 	"fmt"
 	"hash/crc32"
+	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/hub"
@@ -49,11 +50,11 @@ type subscription struct {
 	service *Service
 	client  source.Client
 	sid     string
-	bytes   int // its part of the service's waitingBytes; owned by its lane
+	route   atomic.Uint32 // that of its ticket; set by Begin
+	bytes   int           // its part of the service's waitingBytes; owned by its lane
 
 	// Set by Begin, and then owned by the matcher.
 	state state
-	route uint32
 	// cause and line are set when it becomes due.
 	cause cause
 	line  lineID
@@ -108,7 +109,7 @@ func (sub *subscription) Begin(c wire.Command) error {
 	if signalled, ok := s.clock.parse(c.After); ok && signalled < t.issued {
 		sub.since = max(t.began, signalled+1)
 	}
-	sub.route = t.route
+	sub.route.Store(t.route)
 	sub.expires, sub.watches, sub.ownWrites = t.expires, t.watches, t.ownWrites
 	s.inbox.arrive(sub)
 	return nil
@@ -118,7 +119,7 @@ func (sub *subscription) Begin(c wire.Command) error {
 func (sub *subscription) signal(now instant) {
 	at := sub.service.clock.format(now)
 	changed := wire.Reply{Type: wire.TypeChanged, SID: sub.sid, ChangedAt: at}
-	changed.Cause = sub.service.noteSignal(sub.route, sub.cause.String())
+	changed.Cause = sub.service.noteSignal(sub.route.Load(), sub.cause.String())
 	sub.client.Later(sub, func() { sub.client.Finish(sub, changed) }) // A closing connection ends it.
 }
 
@@ -151,6 +152,9 @@ func (sub *subscription) End(later func()) {
 		later()
 	}
 }
+
+// Label implements [source.Labelled].
+func (sub *subscription) Label() string { return sub.service.Record.nameOf(sub.route.Load()) }
 
 // Lane implements [source.Subscription].
 func (*subscription) Lane() string { return Name }

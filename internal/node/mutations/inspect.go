@@ -70,5 +70,6 @@ func appliedOf(actor access.Actor, name string, records []mutation.Record) activ
 			w.Rows = append(w.Rows, others)
 		}
 	}
+	w.MatchedNone = len(records) > 0 && w.Rows == nil
 	return w
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/node/protocol/dialect"
+	"github.com/tidewire/tidewire/internal/node/source"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -68,7 +69,9 @@ func (s *Session) Subscriptions(limit int) (list []subscriptionStats, total int)
 		s.mu.Lock()
 		stats.Rejected = p.standby
 		s.mu.Unlock()
-		if !p.channel {
+		if labelled, ok := p.sub.(source.Labelled); ok {
+			stats.Input = labelled.Label()
+		} else if !p.channel {
 			_, stats.Input, _ = strings.Cut(p.key, "\x00")
 		}
 		list = append(list, stats)

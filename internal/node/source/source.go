@@ -103,3 +103,7 @@ func JoinError(err error) error {
 	}
 	return fmt.Errorf("join: %w", err)
 }
+
+// Labelled is a [Subscription] whose key says nothing to an operator. Its label is listed in place
+// of a query's input. Label may be called concurrently with the other methods.
+type Labelled interface{ Label() string }

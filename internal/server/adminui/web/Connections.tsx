@@ -49,7 +49,7 @@ function SubscriptionName({ of }: { of: Subscription }) {
       </span>
     )
   if (of.channel) return <Link to="channels" name={of.channel} />
-  if (of.ticket) return 'Live endpoint'
+  if (of.ticket) return <a href="#/endpoints">{of.route ?? 'Live endpoint'}</a>
   return of.document ?? of.stream ?? of.object
 }
 
@@ -107,7 +107,7 @@ export function Connections() {
           className="row fields"
           onSubmit={(event) => {
             event.preventDefault()
-            location.hash = url`/actors/${String(new FormData(event.currentTarget).get('actor'))}`
+            location.hash = url`/actors/${String(new FormData(event.currentTarget).get('actor')).trim()}`
           }}
         >
           <label>

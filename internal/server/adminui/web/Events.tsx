@@ -8,17 +8,18 @@ function TokenTime({ name, value }: { name: string; value: string | undefined })
 }
 
 function Entry({ event }: { event: TraceEvent }) {
+  const isBackend = event.type === 'ticket'
   return (
     <li>
       <p className="row">
         <span className="muted">{dateTime(event.time)}</span>
-        <ActorLink id={event.actor} />
+        {isBackend ? <span className="muted">backend</span> : <ActorLink id={event.actor} />}
         {event.unverified && event.actor && <Badge tone="muted">unverified</Badge>}
         <span>
           {event.type} <b>{event.name}</b>
         </span>
         {event.code && <Badge tone="critical">{event.code}</Badge>}
-        {event.unverified && event.address && <span className="muted">from {event.address}</span>}
+        {(event.unverified || isBackend) && event.address && <span className="muted">from {event.address}</span>}
         {event.count > 1 && <span className="muted">{number(event.count)} times</span>}
         {event.durationMs && <span className="muted">{duration(event.durationMs)}</span>}
         {event.bytes && <span className="muted">{number(event.bytes)} bytes</span>}

@@ -58,6 +58,7 @@ function target({ code, subject, actor, connection }: Finding): string | undefin
   if (code.startsWith('MUTATION_')) return '#/mutations'
   if (code.startsWith('OPERATION_')) return '#/operations'
   if (code.startsWith('DOCUMENT_')) return '#/documents'
+  if (code.startsWith('ENDPOINT_')) return '#/endpoints'
   if (actor) return url`#/actors/${actor}`
   if (connection) return url`#/connections/${connection}`
   if (code === 'GUARD_FAILING') return '#/connections'

@@ -1,5 +1,5 @@
 import { useContext, useState } from 'react'
-import { call, describe, type Polled, Role, url, usePoll } from './api.js'
+import { actorOf, call, describe, type Polled, Role, url, usePoll } from './api.js'
 import { Explained, ROW_REASONS } from './Explained.js'
 import { Alert, Badge, Card, duration, Facts, Link, ListTable, Loaded, mean, number } from './parts.js'
 import { Results } from './Results.js'
@@ -45,7 +45,7 @@ function Explain({ query, given }: { query: Query; given: URLSearchParams }) {
   const [row, setRow] = useState('')
   const [result, setResult] = useState<Polled<Explanation>>({})
   const [tail, setTail] = useState('')
-  const path = (route: string) => url`queries/${query.name}/${route}?actor=${actor}&input=${input}`
+  const path = (route: string) => url`queries/${query.name}/${route}?actor=${actorOf(actor)}&input=${input}`
   return (
     <>
       <Card title="Explain a row">

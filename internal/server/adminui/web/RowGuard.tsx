@@ -1,5 +1,5 @@
 import { useState } from 'react'
-import { call, describe, type Polled, url } from './api.js'
+import { actorOf, call, describe, type Polled, url } from './api.js'
 import { Explained, ROW_REASONS } from './Explained.js'
 import { Card } from './parts.js'
 import type { Explanation } from './types.js'
@@ -22,7 +22,7 @@ export function RowGuard({ channel }: { channel: string }) {
         onChange={() => setResult({})}
         onSubmit={(event) => {
           event.preventDefault()
-          call<Explanation>(url`row-guards/channel/${channel}?actor=${actor}&action=${action}`).then(
+          call<Explanation>(url`row-guards/channel/${channel}?actor=${actorOf(actor)}&action=${action}`).then(
             (data) => setResult({ data }),
             (error) => setResult({ error: describe(error) }),
           )

@@ -28,13 +28,14 @@ async function resume(): Promise<Key | undefined> {
   return development.ok ? signIn((await development.json()).key) : undefined
 }
 
-export function SignIn({ done }: { done(key: Key): void }) {
-  const [resuming, setResuming] = useState(true)
+export function SignIn({ done, resumes }: { done(key: Key): void; resumes: boolean }) {
+  const [resuming, setResuming] = useState(resumes)
   const [error, setError] = useState('')
   useEffect(() => {
+    if (!resumes) return
     const attempt = location.hash.startsWith(LINK) ? redeemLink() : resume().catch(() => undefined)
     void attempt.catch((e) => setError(describe(e))).then((key) => (key ? done(key) : setResuming(false)))
-  }, [done])
+  }, [done, resumes])
   if (resuming) return null
   return (
     <main className="sign-in">

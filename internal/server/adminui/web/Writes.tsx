@@ -5,8 +5,8 @@ import type { List, Write } from './types.js'
 
 const SHOWN_ROWS = 5
 
-function Rows({ of: { rows = [], omitted = 0 } }: { of: Write }) {
-  if (rows.length === 0) return <span className="muted">not known</span>
+function Rows({ of: { rows = [], omitted = 0, matchedNone } }: { of: Write }) {
+  if (rows.length === 0) return <span className="muted">{matchedNone ? 'none' : 'not known'}</span>
   const known = rows.filter((row) => row.key)
   if (known.length === 0) return <span className="warning">may have changed any {rows[0]?.entity}</span>
   const names = known.slice(0, SHOWN_ROWS).map((row) => `${row.entity} ${row.key}`)

@@ -20,6 +20,12 @@ export function url(parts: TemplateStringsArray, ...values: string[]): string {
   return String.raw(parts, ...values.map(encodeURIComponent))
 }
 
+/** Returns the actor of a form's field as JSON. The field may have a bare id. */
+export function actorOf(field: string): string {
+  const text = field.trim()
+  return text.startsWith('{') ? text : JSON.stringify({ id: text })
+}
+
 export function describe(error: unknown): string {
   return error instanceof ApiError ? error.message : 'The server is unreachable.'
 }

@@ -4,6 +4,7 @@ import { Role, SIGNED_OUT, signOut } from './api.js'
 import { ChannelDetail, Channels } from './Channels.js'
 import { ClientDetail, Connections } from './Connections.js'
 import { Documents } from './Documents.js'
+import { Endpoints } from './Endpoints.js'
 import { Mutations } from './Mutations.js'
 import { Nodes } from './Nodes.js'
 import { Operations } from './Operations.js'
@@ -13,7 +14,18 @@ import { LINK, SignIn } from './SignIn.js'
 import { Streams } from './Streams.js'
 import type { Key } from './types.js'
 
-const SECTIONS = { Overview, Channels, Connections, Queries, Mutations, Operations, Documents, Streams, Nodes }
+const SECTIONS = {
+  Overview,
+  Channels,
+  Connections,
+  Endpoints,
+  Queries,
+  Mutations,
+  Operations,
+  Documents,
+  Streams,
+  Nodes,
+}
 
 function listen(type: string, listener: () => void): () => void {
   addEventListener(type, listener)
@@ -43,6 +55,8 @@ function route(hash: string): [section: string, title: string, screen: ReactNode
 
 function App() {
   const [key, setKey] = useState<Key>()
+  // A tab whose key has expired may sign in by itself, but not one that its user has signed out.
+  const [hasLeft, setLeft] = useState(false)
   const [section, title, screen] = route(useSyncExternalStore(onNavigation, () => location.hash))
   const heading = useRef<HTMLHeadingElement>(null)
   useEffect(() => listen(SIGNED_OUT, () => setKey(undefined)), [])
@@ -50,7 +64,11 @@ function App() {
     document.title = `${title} · Tidewire`
     heading.current?.focus()
   }, [title])
-  if (!key) return <SignIn done={setKey} />
+  function leave() {
+    setLeft(true)
+    signOut()
+  }
+  if (!key) return <SignIn done={setKey} resumes={!hasLeft} />
   return (
     <Role value={key.role}>
       <header className="top">
@@ -65,7 +83,7 @@ function App() {
         <span className="muted">
           {key.name} ({key.role})
         </span>
-        <button type="button" onClick={signOut}>
+        <button type="button" onClick={leave}>
           Sign out
         </button>
       </header>

@@ -41,6 +41,7 @@ export interface Subscription {
   stream?: string
   object?: string
   ticket?: true
+  route?: string
   queued: number
   missed: number
   behind: boolean
@@ -118,6 +119,7 @@ export interface Write {
   mutation: string
   rows?: { entity: string; key: string }[]
   omitted?: number
+  matchedNone?: true
 }
 
 export interface Explanation {

@@ -1,7 +1,6 @@
 /** The start page of a configuration that declares something: its list, and the selected entry. */
 import { byId, make, write } from '../../web/dom.js'
 import { type Application, type Declaration, inputsOf } from './declarations.js'
-import { showFindings } from './findings.js'
 import { showRejections } from './rejections.js'
 import { recall, remember } from './remembered.js'
 import { createClient } from './tidewire.js'
@@ -48,17 +47,15 @@ form.addEventListener('click', (event) => {
   if (event.detail > 1 && event.target instanceof HTMLButtonElement) event.preventDefault()
 })
 
-/** Shows the application, or the tutorial if there is none. */
+/** Shows the application, if there is one. */
 export function showApplication(next: Application | undefined, nextSecrets: Secrets): void {
   application = next
   secrets = nextSecrets
-  document.body.dataset['view'] = application ? 'application' : 'tutorial'
   polling.abort()
   viewing.abort()
   if (!application) return
   polling = new AbortController()
   showRejections(secrets.key, polling.signal)
-  showFindings(secrets.key, polling.signal)
   showList(application.declarations)
 }
 

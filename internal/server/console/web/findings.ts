@@ -7,6 +7,9 @@ interface Finding {
   readonly fix: string
 }
 
+/** The list of routes shows these, with their fixes. */
+const OF_ROUTES = ['ENDPOINT_TABLE_WHOLE', 'ENDPOINT_TIMED']
+
 function entry({ code, message, fix }: Finding): HTMLElement {
   const item = make('li')
   item.append(make('code', 'bad', code), make('p', '', message), make('small', '', `Fix: ${fix}`))
@@ -17,7 +20,8 @@ function entry({ code, message, fix }: Finding): HTMLElement {
 export function showFindings(key: string, signal: AbortSignal): void {
   let shown = ''
   poll(async () => {
-    const items = await adminList<Finding>('findings', key)
+    const all = await adminList<Finding>('findings', key)
+    const items = all?.filter(({ code }) => !OF_ROUTES.includes(code))
     // Drawing an unchanged list again would drop the text that the user has selected.
     if (!items || signal.aborted || JSON.stringify(items) === shown) return
     shown = JSON.stringify(items)

@@ -8,6 +8,8 @@ import { showApplication } from './application.js'
 import { showConfig, type ConfigState } from './config.js'
 import { copyButton } from './copy.js'
 import type { Application } from './declarations.js'
+import { showEndpoints } from './endpoints.js'
+import { showFindings } from './findings.js'
 import { showMessage } from './messages.js'
 import { showSnippets, type Snippet } from './snippets.js'
 import { showTables } from './tables.js'
@@ -24,6 +26,8 @@ interface Facts {
   readonly database: boolean
   /** Absent if the configuration declares nothing. */
   readonly application?: Application
+  /** The configuration has a database and a backend key. */
+  readonly endpoints: boolean
   readonly snippets: readonly Snippet[]
   /** How other devices of the network open this page. */
   readonly phone?: { readonly address: string; readonly size: number; readonly path: string }
@@ -126,11 +130,23 @@ client.connection.subscribe(({ status: now, error }) => {
 
 const hello = client.channel(defineChannel('hello').types<{ message: unknown }>()())
 let leaveHello: (() => void) | undefined
+let polling = new AbortController()
 
-/** Shows the application or the tutorial. Only the tutorial subscribes to its channel. */
+function viewOf({ application, endpoints }: Facts): 'application' | 'endpoints' | 'tutorial' {
+  if (application) return 'application'
+  return endpoints ? 'endpoints' : 'tutorial'
+}
+
+/** Shows the view that fits the configuration. Only the tutorial subscribes to its channel. */
 function showView(facts: Facts): void {
+  const view = viewOf(facts)
+  document.body.dataset['view'] = view
+  polling.abort()
+  polling = new AbortController()
+  showFindings(facts.key, polling.signal)
+  showEndpoints(facts.key, view === 'endpoints', polling.signal)
   showApplication(facts.application, facts)
-  if (facts.application) {
+  if (view !== 'tutorial') {
     leaveHello?.()
     leaveHello = undefined
     return

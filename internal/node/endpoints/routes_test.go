@@ -1,0 +1,69 @@
+package endpoints
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRouteNamesHaveNoValues(t *testing.T) {
+	values := map[string]bool{}
+	collectTexts([]any{"Acme", []any{"red", "ünal"}, 7, ""}, values)
+	for path, want := range map[string]string{
+		"":                       unnamedRoute,
+		"/":                      "/",
+		"/api/v1/task-lists/":    "/api/v1/task-lists/",
+		"/oauth2/2fa/_data.json": "/oauth2/2fa/_data.json",
+		"/übersicht":             "/übersicht",
+		"/teams/7/tasks":         "/teams/:id/tasks",
+		"/teams/-12":             "/teams/:id",
+		"/teams/acme/tags/red":   "/teams/:id/tags/:id",
+		"/users/%C3%BCnal":       "/users/:id",
+		"/users/ann@example.com": "/users/:id",
+		"/tasks/1,2,3":           "/tasks/:id",
+		"/tasks/ENG-42":          "/tasks/:id",
+		"/days/2027-01-08":       "/days/:id",
+		"/tasks?token=a":         "/:id",
+		"/a\nb":                  "/:id",
+
+		"/f/3f2504e0-4f89-41d3-9a0c-0305e82c3301": "/f/:id",
+		"/f/clh3am8ye0000qwer5tyuiopa":            "/f/:id",
+		"/f/tzaxxatyheylgvmhksqpwbcd":             "/f/:id",
+		"/f/VStGXRx_ZjdHiB-myT":                   "/f/:id",
+
+		"/teams/{team}/{tab?}/{post:slug}":        "/teams/{team}/{tab?}/{post:slug}",
+		"/teams/:teamId/[id]/[[...slug]]/*":       "/teams/:teamId/[id]/[[...slug]]/*",
+		"/api/trpc/b.get,a.list,b.get":            "/api/trpc/a.list,b.get",
+		"/api/trpc/workspace.listProjectsForTeam": "/api/trpc/workspace.listProjectsForTeam",
+	} {
+		if got := routeName(url.PathEscape(path), values); got != want {
+			t.Errorf("routeName(%q) = %q, want %q", path, got, want)
+		}
+	}
+	if got := routeName(strings.Repeat("/a", 50_000), nil); len(got) > 520 {
+		t.Errorf("a name has %d bytes", len(got))
+	}
+}
+
+func TestRecordKeepsTheRoutesThatWereUsedLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var record Record
+		use := func(name string) {
+			time.Sleep(time.Second)
+			record.update(routeID(name), func(r *Route) { r.Name = name })
+		}
+		for i := range 2 * maxRoutes {
+			use("/busy")
+			use(fmt.Sprint("/rare", i))
+		}
+		if got := len(record.Routes()); got != maxRoutes {
+			t.Errorf("%d routes, want %d", got, maxRoutes)
+		}
+		if record.nameOf(routeID("/busy")) == "" || record.nameOf(routeID("/rare0")) != "" {
+			t.Errorf("the routes are %v", record.Routes())
+		}
+	})
+}
