@@ -111,7 +111,7 @@ func (s *endpointScreens) measureMix(ctx context.Context, tenants string, first,
 	count, perChange := countRefetches(refetches, began, began.Add(c.elapsed))
 	writes := float64(c.operations)
 	fmt.Printf("| %s | %d, %s | %s | %.0f | %s | %s | %s | %s | %s | %d |\n",
-		s.label, c.operations, tenants, figure(count/c.elapsed.Seconds()), count, figure(perChange),
+		s.name+", "+s.label, c.operations, tenants, figure(count/c.elapsed.Seconds()), count, figure(perChange),
 		s.delayCells(stamps, refetches), figure(c.serverMs/writes), figure(c.cpuMs/writes),
 		figure(lookups/writes), stale)
 	if stale > 0 {

@@ -39,7 +39,8 @@
 // client ends with the rows that the database has. -baseline adds an older binary to the run.
 //
 // The scenario endpoints has the tracker's boards behind a Node backend, and compares live
-// endpoints with polling. It also needs make and npm.
+// endpoints with polling. It also needs make and npm. Its last part, kanban, needs neither,
+// and runs alone under that name.
 //
 // A team chat has five queries on each client, and a rule on every table. Its scenarios check the
 // clients' rows too.
@@ -182,6 +183,8 @@ func run(ctx context.Context) error {
 		{"datatable", dataTable},
 		{"policy", evaluatedPolicy},
 		{"endpoints", liveEndpoints},
+		{"endpoints", kanban},
+		{"kanban", kanban},
 	} {
 		if !slices.Contains(strings.Split(*only, ","), s.name) {
 			continue
