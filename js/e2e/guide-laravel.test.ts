@@ -159,7 +159,8 @@ it('a change reaches pages of each kind, and an event reaches the others', async
   }
   const { key } = await (await fetch(`${tidewireUrl}/dev.json`)).json()
   const routes = await fetch(`${tidewireUrl}/v1/endpoints`, { headers: { Authorization: `Bearer ${key}` } })
-  expect(await routes.text()).toMatch(/"\/api\/tasks".*"\/inertia".*"\/livewire\/[\w.-]+".*"\/tasks"/)
+  const names = (await routes.json()).items.map(({ name }: { name: string }) => name)
+  expect(names).toEqual(expect.arrayContaining(['/api/tasks', '/inertia', '/livewire/tasks', '/tasks']))
 
   const other = await open(bob)
   for (const tab of [ann, other]) expect(await listen(tab, `private('team.1')`)).toBe('subscribed')

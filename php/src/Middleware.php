@@ -63,7 +63,7 @@ class Middleware
         $nameOf = fn (array $component) => data_get(json_decode($component['snapshot']), 'memo.name');
         $names = rescue(fn () => collect($request->input('components'))->map($nameOf)->unique()->implode(','), '', false);
 
-        return '/livewire/'.str_replace('::', '.', $names);
+        return '/livewire/'.str_replace('::', '.', $names ?: 'update');
     }
 
     private function replaceInBody(Response $response, string $placeholder, string $ticket): void
