@@ -48,7 +48,8 @@ func (a *API) ticketRejected(r *http.Request, err error) {
 
 // keyFinding is only a warning, because anybody can send a wrong key.
 func keyFinding(e Event) finding.Finding {
-	const format = "A backend at %s got no ticket at %s UTC, so its endpoints are not live: %s."
+	const format = "A backend at %s got no ticket at %s UTC, because %s. Without tickets, pages poll."
 	message := fmt.Sprintf(format, e.Address, e.Time.Format(time.TimeOnly), e.Message)
-	return finding.Warn("ENDPOINT_KEY_REJECTED", e.Address, message, keyFix)
+	fix := fmt.Sprintf("%s This finding ends %.0f minutes after that time.", keyFix, findingWindow.Minutes())
+	return finding.Warn("ENDPOINT_KEY_REJECTED", e.Address, message, fix)
 }

@@ -9,8 +9,7 @@ function Reads({ of }: { of: Route }) {
     <ul className="reads">
       {of.reads.map(({ name, followed, cause, fix }) => (
         <li key={name + followed + cause}>
-          <Badge tone={followed === 'key' ? 'good' : 'warning'}>{FOLLOWED[followed]}</Badge>{' '}
-          <code>{name}</code>
+          <Badge tone={followed === 'key' ? 'good' : 'warning'}>{FOLLOWED[followed]}</Badge> <code>{name}</code>
           {cause && <p>{cause}</p>}
           {fix && <p className="muted">Fix: {fix}</p>}
         </li>

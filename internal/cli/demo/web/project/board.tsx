@@ -19,8 +19,7 @@ export function Board({ user }: { user: User }) {
 
   // Failed writes outlast a reload, so one notice stands for them all.
   const rolledBack = failed.at(-1)
-  const titleOf = ({ id, title }: Partial<Task>) =>
-    title ?? rows.find((task) => task.id === id)?.title ?? `Task ${id}`
+  const titleOf = ({ id, title }: Partial<Task>) => title ?? rows.find((task) => task.id === id)?.title ?? `Task ${id}`
   function dismiss() {
     for (const write of failed) write.discard()
   }
