@@ -312,9 +312,22 @@ func (x *description) key() []string {
 	return x.Primary
 }
 
-// unfit returns why the table cannot be followed, and what to do about it. It is empty if the table
-// can be followed.
+// unfit returns why the table cannot be followed by a key, and what to do about it. It is empty if
+// the table can be followed.
 func (x *description) unfit() string {
+	why := x.unfollowable()
+	if why == "" && x.isKeyless() {
+		return x.lacksKey()
+	}
+	return why
+}
+
+func (x *description) lacksKey() string {
+	return "it has no primary key (or only a deferrable one): ALTER TABLE " + sqltext.QuoteTable(x.name()) + " ADD PRIMARY KEY (…)"
+}
+
+// unfollowable is [description.unfit], but accepts a table whose whole rows stand for a key.
+func (x *description) unfollowable() string {
 	q := sqltext.QuoteTable(x.name())
 	switch {
 	case x.Partition:
@@ -335,8 +348,8 @@ func (x *description) unfit() string {
 		return x.blocksWrites()
 	case x.generatedKey() && x.version < 180000:
 		return "its key has a generated column, which is not replicated before PostgreSQL 18: ALTER TABLE " + q + " REPLICA IDENTITY USING INDEX … with another unique index"
-	case len(x.key()) == 0:
-		return "it has no primary key (or only a deferrable one): ALTER TABLE " + q + " ADD PRIMARY KEY (…)"
+	case len(x.key()) == 0 && !x.isKeyless():
+		return x.lacksKey()
 	case x.Filtered:
 		return "the publication filters its rows or columns: ALTER PUBLICATION … DROP TABLE " + q + ", and add it again without"
 	case x.Lacking != "":
@@ -377,6 +390,9 @@ func (x *description) layout() *layout {
 		t.Key = append(t.Key, t.Column(k))
 	}
 	secrets.Mark(t, x.Foreign)
+	if x.isKeyless() {
+		useWholeRowAsKey(t)
+	}
 	return l
 }
 
@@ -399,8 +415,8 @@ func moved(old, last, now *description) string {
 		return "was renamed"
 	case now.Published == "":
 		return "was taken out of the publication"
-	case now.unfit() != "":
-		return "can no longer be replicated: " + now.unfit()
+	case now.unfitAfter(old) != "":
+		return "can no longer be replicated: " + now.unfitAfter(old)
 	case old.Published != now.Published:
 		return "was out of the publication for a while"
 	case old.RowSecurity != now.RowSecurity:
@@ -471,8 +487,13 @@ func (d *Database) Table(ctx context.Context, name row.Name) (*row.Table, error)
 	if p, ok := found[name]; ok {
 		return p.table, p.err
 	}
+	return d.follow(ctx, name, (*description).unfit)
+}
+
+// follow adds a table to the feed, unless unfit gives a reason against that.
+func (d *Database) follow(ctx context.Context, name row.Name, unfit func(*description) string) (*row.Table, error) {
 	for attempt := 0; ; attempt++ {
-		x, l, err := d.find(ctx, name)
+		x, l, err := d.find(ctx, name, unfit)
 		if err != nil {
 			return nil, err
 		}
@@ -490,7 +511,7 @@ func (d *Database) Table(ctx context.Context, name row.Name) (*row.Table, error)
 
 // find describes a table. If the publication covers it, it is in the feed from then on, with the
 // layout that is returned.
-func (d *Database) find(ctx context.Context, name row.Name) (*description, *layout, error) {
+func (d *Database) find(ctx context.Context, name row.Name, unfit func(*description) string) (*description, *layout, error) {
 	if err := d.tables.hold(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -503,7 +524,7 @@ func (d *Database) find(ctx context.Context, name row.Name) (*description, *layo
 		return nil, nil, fmt.Errorf("%w: %s", feed.ErrNoTable, name)
 	}
 	x := all[0]
-	if why := x.unfit(); why != "" {
+	if why := unfit(x); why != "" {
 		d.unblock(ctx, x)
 		return nil, nil, fmt.Errorf("%w: %s: %s", feed.ErrTableUnfit, name, why)
 	}

@@ -116,7 +116,7 @@ func (d *Database) moved(ctx context.Context) (reason string, err error) {
 // feed.
 func (d *Database) adopt(oid uint32, before, now *description) {
 	switch {
-	case now == nil || now.unfit() != "" || now.Published == "" || before.name() != now.name():
+	case now == nil || now.unfitAfter(before) != "" || now.Published == "" || before.name() != now.name():
 		d.tables.remove(oid)
 	case !now.same(before):
 		d.tables.put(now)

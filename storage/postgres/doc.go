@@ -75,7 +75,8 @@
 //
 // These tables are refused with [feed.ErrTableUnfit]:
 //
-//   - tables without a primary key (or a replica identity index)
+//   - tables without a primary key (or a replica identity index), except by
+//     [Database.TableWithoutKey]
 //   - tables whose row security policies limit this role
 //   - single partitions, and parents of inheritance
 //   - views, temporary tables and unlogged tables

@@ -9,6 +9,7 @@ import (
 // A node finds these interfaces at run time, so only this declaration notices a missing method.
 var _ interface {
 	sqlinfo.Gated
+	sqlinfo.KeylessFollower
 	sqlinfo.LockReporter
 	sqlinfo.Omitting
 	sqlinfo.Sessions

@@ -373,6 +373,12 @@ func pastLayout(src *source, x *description, types map[uint32]pgType) *layout {
 		}
 		t.Key = append(t.Key, i)
 	}
+	if x.isKeyless() {
+		if src.identity != 'f' {
+			return nil
+		}
+		useWholeRowAsKey(t)
+	}
 	return l
 }
 

@@ -132,7 +132,12 @@ func (d *Database) survey(ctx context.Context, role, anonymousRole string, progr
 			return nil, err
 		}
 		for _, t := range batch {
-			switch x := described[t.Name]; {
+			x := described[t.Name]
+			if x != nil {
+				t.MissingIdentity = x.missingIdentity()
+				t.IsPartitioned = x.Kind == "p"
+			}
+			switch {
 			case x == nil:
 				t.Problem = "it was dropped"
 			case x.Kind == "v" || x.Kind == "m":

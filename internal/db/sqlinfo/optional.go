@@ -6,6 +6,7 @@ import (
 	"github.com/tidewire/tidewire/internal/base/activity"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/lanes"
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // This file has optional interfaces of a [feed.Database], which [feed.As] finds. The adapters of
@@ -25,6 +26,13 @@ func GateOf(db feed.Database) *lanes.Gate {
 // LockReporter is a database that can say who waits for whom.
 type LockReporter interface {
 	LockWaits(context.Context) ([]activity.LockWait, error)
+}
+
+// KeylessFollower is a database whose feed can deliver changes of a table that has no key.
+type KeylessFollower interface {
+	// TableWithoutKey is like [feed.Database.Table], but may also return a table that is
+	// [row.Table.Keyless]. Its changes are delivered even for rows that have an equal.
+	TableWithoutKey(context.Context, row.Name) (*row.Table, error)
 }
 
 // Versioned is a database that can tell cheaply whether its catalog has changed.

@@ -76,6 +76,9 @@ type Table struct {
 
 	// Publish is the statement that publishes the table, if another role has to run it.
 	Publish string
+	// MissingIdentity is the statement that lets the feed follow a table without a primary key.
+	MissingIdentity string
+	IsPartitioned   bool
 
 	RowSecurity bool
 	Policies    []Policy

@@ -62,6 +62,7 @@ var list = []check{
 	{run: (*examination).rowGuardKeys, needs: database},
 	{run: (*examination).documentPolicies, needs: database},
 	{run: (*examination).documents, needs: database},
+	{run: (*examination).endpointSchema, needs: database | probe},
 	{run: (*examination).documentRows, needs: database | probe},
 	{run: (*examination).mixedTimes, needs: database | probe},
 	{run: (*examination).ruleTimes, needs: database},

@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
+)
+
+func TestDoctorPrintsOneScriptForLiveEndpoints(t *testing.T) {
+	t.Parallel()
+	db := newAppDB(t, testenv.Postgres(t), `CREATE TABLE users (id int PRIMARY KEY);
+		CREATE TABLE profiles (id int PRIMARY KEY REFERENCES users, editor_id int REFERENCES users);
+		CREATE TABLE roles_users (role_id int, user_id int REFERENCES users); CREATE INDEX ON roles_users (user_id);
+		CREATE TABLE tags_users (tag_id int NOT NULL, user_id int NOT NULL, UNIQUE (tag_id, user_id))`)
+	script := func() []string {
+		out, _, _ := tw(t, nil, "doctor", "-c", writeConfig(t, db.config("")))
+		return regexp.MustCompile(`(ALTER TABLE|CREATE INDEX) .*;`).FindAllString(out, -1)
+	}
+	const want = `ALTER TABLE "public"."roles_users" REPLICA IDENTITY FULL;
+ALTER TABLE "public"."tags_users" REPLICA IDENTITY FULL;
+CREATE INDEX CONCURRENTLY ON "public"."profiles" ("editor_id");`
+	statements := script()
+	if got := strings.Join(statements, "\n"); got != want {
+		t.Fatalf("doctor prints:\n%s\nwant:\n%s", got, want)
+	}
+	for _, statement := range statements {
+		db.sql(statement)
+	}
+	if left := script(); left != nil {
+		t.Errorf("after its script, doctor prints %q", left)
+	}
+}

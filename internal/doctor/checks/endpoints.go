@@ -1,0 +1,61 @@
+package checks
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/feed"
+	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/query/advise"
+)
+
+const codeEndpointSchema = "ENDPOINT_SCHEMA"
+
+// endpointSchema prints one script with what live endpoints may need of the schema. Only a running
+// node knows which tables they read, so the script covers all.
+func (x *examination) endpointSchema(ctx context.Context) {
+	surveyor, canSurvey := feed.As[survey.Surveyor](x.db)
+	hasDeclarations := len(x.cfg.Queries)+len(x.cfg.Entities) > 0
+	if !canSurvey || hasDeclarations && len(x.cfg.BackendKeys) == 0 {
+		return
+	}
+	db, err := surveyor.Survey(ctx, survey.DefaultRole, func(int, int) {})
+	if err != nil {
+		x.failDatabase(err)
+		return
+	}
+	var identities, indexes []string
+	for _, t := range db.Tables {
+		if t.MissingIdentity != "" {
+			identities = append(identities, t.MissingIdentity+";")
+		}
+		indexes = append(indexes, missingIndexes(db, t)...)
+	}
+	if script := slices.Concat(identities, indexes); script != nil {
+		x.hint(codeEndpointSchema, "database", "database: live endpoints poll tables without a key, and "+
+			"refetch for other tenants across foreign keys without an index; for the tables that they read, run:",
+			finding.Script(script))
+	}
+}
+
+// missingIndexes returns a statement for each foreign key of one column that leads no index.
+func missingIndexes(db *survey.Database, t *survey.Table) (statements []string) {
+	var indexed []string
+	for _, columns := range t.Indexes {
+		indexed = append(indexed, columns[0])
+	}
+	if t.Def != nil && !t.Def.Keyless { // The rowid of SQLite is in no index.
+		indexed = append(indexed, t.Def.Columns[t.Def.Key[0]].Name)
+	}
+	table := &row.Table{Name: t.Name, Engine: db.Engine}
+	for _, key := range t.ForeignKeys {
+		if column := key.Columns[0]; len(key.Columns) == 1 && !slices.Contains(indexed, column) {
+			indexed = append(indexed, column)
+			statements = append(statements, advise.CreateIndex(table, "", sqltext.Quote(column), t.IsPartitioned)+";")
+		}
+	}
+	return statements
+}
