@@ -28,8 +28,8 @@ func (x *description) mayBeKeyless() bool {
 
 func (x *description) isKeyless() bool { return x.Identity == "f" && x.mayBeKeyless() }
 
-// unfitAfter is [description.unfit] for a table of the feed. One that loses its key leaves the feed,
-// because its readers may rely on that key.
+// unfitAfter is [description.unfit] for a table of the feed. One that loses its key leaves the
+// feed, because its readers may rely on that key.
 func (x *description) unfitAfter(before *description) string {
 	if before.isKeyless() {
 		return x.unfollowable()

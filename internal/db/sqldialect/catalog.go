@@ -18,6 +18,8 @@ type Catalog interface {
 	// Locate returns the tables and views that a name in the application's own SQL may stand for.
 	// The schema of that name may be empty.
 	Locate(context.Context, Selector, row.Name) ([]Location, error)
+	// Session returns what Tidewire's own session knows of other names.
+	Session(context.Context, Selector) (Session, error)
 	// Indexes returns those of a table. A rowid has none.
 	Indexes(context.Context, Selector, row.Name) ([]sqlinfo.Index, error)
 	// UniqueIndexes returns those of all tables.

@@ -2,7 +2,9 @@ package sqldialect
 
 import (
 	"context"
+	"strconv"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 )
 
@@ -12,11 +14,44 @@ type Location struct {
 	Kind string // "view" for a view
 	// HasPolicies means that row-level security may hide its rows because of other tables.
 	HasPolicies bool
+	Columns     []string // only on PostgreSQL
 }
 
-// Locate takes a name without a schema for the relation on Tidewire's own search path. The
-// application may have another path, so a relation with the same name and columns counts too. If
-// none is on the path, all with that name count.
+// MaxLocations bounds the result of [Catalog.Locate].
+const MaxLocations = 5
+
+// Session has what gives other names than those of tables their meaning in a statement.
+type Session struct {
+	// Database is the name of the current one on MySQL.
+	Database string
+	// Functions are the application's own on PostgreSQL, unless they are immutable.
+	Functions []string
+}
+
+func (postgresCatalog) Session(ctx context.Context, s Selector) (Session, error) {
+	const sql = `SELECT json_build_object('Functions', json_agg(DISTINCT proname))::text
+		FROM pg_catalog.pg_proc p WHERE oid >= 16384 AND provolatile <> 'i' AND NOT EXISTS (
+			SELECT FROM pg_catalog.pg_depend WHERE classid = p.tableoid AND objid = p.oid AND deptype = 'e')`
+	return selectSession(ctx, s, TextQuery(row.PostgreSQL, row.Name{}, sql))
+}
+
+func (sqliteCatalog) Session(context.Context, Selector) (Session, error) { return Session{}, nil }
+
+func (mysqlCatalog) Session(ctx context.Context, s Selector) (Session, error) {
+	const sql = `SELECT CAST(json_object('Database', database()) AS CHAR)`
+	return selectSession(ctx, s, TextQuery(row.MySQL, row.Name{}, sql))
+}
+
+func selectSession(ctx context.Context, s Selector, q feed.Select) (Session, error) {
+	found, err := selectJSON[Session](ctx, s, q)
+	if len(found) == 0 {
+		return Session{}, err
+	}
+	return found[0], nil
+}
+
+// Locate returns the relation on Tidewire's own search path first. The application may have another
+// path, so the others with that name follow.
 func (postgresCatalog) Locate(ctx context.Context, s Selector, name row.Name) ([]Location, error) {
 	const sql = `WITH named AS (
 		SELECT nspname, relname, pg_catalog.pg_table_is_visible(c.oid) AS visible,
@@ -28,10 +63,10 @@ func (postgresCatalog) Locate(ctx context.Context, s Selector, name row.Name) ([
 		WHERE relname = $2 AND $1 IN ('', nspname::text) AND relkind IN ('r', 'p', 'v', 'm', 'f')
 			AND nspname !~ '^(pg_|information_schema$)')
 	SELECT json_build_object('Schema', nspname, 'Table', relname, 'Kind', kind,
-		'HasPolicies', secured)::text
-	FROM named WHERE columns = ALL (SELECT columns FROM named WHERE visible)
-	ORDER BY NOT visible, nspname LIMIT 2`
-	return selectJSON[Location](ctx, s, TextQuery(row.PostgreSQL, name, sql, name.Schema, name.Table))
+		'HasPolicies', secured, 'Columns', columns)::text
+	FROM named ORDER BY NOT visible, nspname LIMIT `
+	limited := sql + strconv.Itoa(MaxLocations)
+	return selectJSON[Location](ctx, s, TextQuery(row.PostgreSQL, name, limited, name.Schema, name.Table))
 }
 
 func (sqliteCatalog) Locate(ctx context.Context, s Selector, name row.Name) ([]Location, error) {

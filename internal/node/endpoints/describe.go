@@ -1,10 +1,14 @@
 package endpoints
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/db/feed"
@@ -21,10 +25,29 @@ type description struct {
 	table *analysis.Table
 	// timed says why reads of it need a timer, instead of keys or beside them. It may be nil.
 	timed *finding.Finding
-	// hasTwins means that the name without its schema may stand for another table too.
-	hasTwins bool
+	// namesakes are the tables of other schemas that the name without its schema may stand for.
+	namesakes []sqldialect.Location
+	// session is nil if the database could not be asked.
+	session *session
 	// stored is set only where the feed may lack old rows.
 	stored sqlinfo.Profile
+}
+
+// session has what gives other names than those of tables their meaning.
+type session struct {
+	sqldialect.Session
+	readAt time.Time
+}
+
+// outdates reports whether the tickets that rest on an earlier description, which may be nil, can
+// miss changes of an unaltered table: because a foreign key is gone, or a namesake is new.
+func (d *description) outdates(earlier *description) bool {
+	if earlier == nil || earlier.table == nil {
+		return false
+	}
+	isGone := func(r analysis.Reference) bool { return !slices.Contains(d.table.References, r) }
+	return slices.ContainsFunc(earlier.table.References, isGone) ||
+		len(d.namesakes) > 0 && !reflect.DeepEqual(d.namesakes, earlier.namesakes)
 }
 
 // sampleRows is the number of rows in which distinct values are counted. In a table with fewer, any
@@ -34,6 +57,20 @@ const sampleRows = 5000
 // describe describes a name, and adds its table to the change feed. An error means that a later
 // attempt may succeed.
 func describe(ctx context.Context, db feed.Database, name row.Name) (*description, error) {
+	readAt := time.Now()
+	found, err := sqldialect.Of(db.Engine()).Session(ctx, sqldialect.Latest{DB: db})
+	if err != nil {
+		return nil, err
+	}
+	d, err := describeTable(ctx, db, name)
+	if err != nil {
+		return nil, err
+	}
+	d.session = &session{found, readAt}
+	return d, nil
+}
+
+func describeTable(ctx context.Context, db feed.Database, name row.Name) (*description, error) {
 	dialect, latest := sqldialect.Of(db.Engine()), sqldialect.Latest{DB: db}
 	places, err := dialect.Locate(ctx, latest, name)
 	if err != nil {
@@ -48,9 +85,14 @@ func describe(ctx context.Context, db feed.Database, name row.Name) (*descriptio
 		return unfollowed(place.Name, "that is a view",
 			"Select from the view's tables in the endpoint, or declare the query."), nil
 	}
-	table, err := db.Table(ctx, place.Name)
+	follow := db.Table
+	if follower, ok := feed.As[sqlinfo.KeylessFollower](db); ok {
+		follow = follower.TableWithoutKey
+	}
+	table, err := follow(ctx, place.Name)
 	if errors.Is(err, feed.ErrNoTable) || errors.Is(err, feed.ErrTableUnfit) {
-		fix := strings.TrimPrefix(err.Error(), feed.ErrTableUnfit.Error()+": ")
+		_, fix, _ := strings.Cut(err.Error(), feed.ErrTableUnfit.Error()+": ")
+		fix = cmp.Or(fix, err.Error()) // It may say how to publish the table.
 		return unfollowed(place.Name, "its changes cannot be followed", fix), nil
 	}
 	if err != nil {
@@ -61,12 +103,16 @@ func describe(ctx context.Context, db feed.Database, name row.Name) (*descriptio
 		d = unfollowed(place.Name, "its row-level security may depend on other tables",
 			"Declare the query, so that Tidewire follows the policies.")
 	}
-	d.hasTwins = len(places) > 1
+	d.namesakes = places[1:]
 	d.table, err = profile(ctx, latest, table)
 	if err != nil {
 		return nil, err
 	}
 	d.table.HasPolicies = place.HasPolicies
+	d.table.References, err = referencesOf(ctx, latest, table)
+	if err != nil {
+		return nil, err
+	}
 	if profiler, ok := feed.As[sqlinfo.Profiler](db); ok && dialect.PartialOldRows {
 		stored, err := profiler.ProfileTable(ctx, table)
 		if err != nil {
@@ -75,6 +121,19 @@ func describe(ctx context.Context, db feed.Database, name row.Name) (*descriptio
 		d.stored = *stored
 	}
 	return d, nil
+}
+
+// referencesOf returns none on MySQL and SQLite, where any session may turn the checks off.
+func referencesOf(ctx context.Context, db sqldialect.Selector, t *row.Table) ([]analysis.Reference, error) {
+	keys, err := sqldialect.Of(t.Engine).ForeignKeys(ctx, db, []row.Name{t.Name})
+	var references []analysis.Reference
+	for _, k := range keys[t.Name] {
+		if k.Enforced && len(k.Columns) == 1 {
+			reference := analysis.Reference{Column: k.Columns[0], Target: k.Target, TargetColumn: k.Targets[0]}
+			references = append(references, reference)
+		}
+	}
+	return references, err
 }
 
 func unfollowed(name row.Name, cause, fix string) *description {

@@ -23,10 +23,14 @@ const (
 	pendingLife = 250 * time.Millisecond
 )
 
+// maxRequestSteps bounds the analysis of all statements of a request.
+const maxRequestSteps = 2_000_000
+
 // draft gathers what the statements of one request depend on.
 type draft struct {
 	tables *tables
 	schema *schema
+	steps  int
 
 	// isPending means that a table is not described yet, so that others may lack their keys.
 	isPending bool
@@ -37,6 +41,7 @@ type draft struct {
 	unkeyed map[pathID]bool
 	timed   []finding.Finding
 	read    map[row.Name]*row.Table
+	names   []row.Name // as the statements have them
 	writes  []*analysis.Write
 }
 
@@ -45,7 +50,8 @@ type draftWatch struct {
 	table row.Name // the first of its path
 }
 
-// narrowed returns the watch as a ticket has it. The draft keeps long hashes, since lists may merge.
+// narrowed returns the watch as a ticket has it. The draft keeps long hashes, since lists may
+// merge.
 func (w *draftWatch) narrowed() watch {
 	hashes := make([]uint32, len(w.hashes))
 	for i, hash := range w.hashes {
@@ -64,12 +70,28 @@ func newDraft(t *tables) *draft {
 }
 
 func (d *draft) add(sql string, params []any) {
-	plan := d.schema.planOf(sql)
-	for _, name := range plan.Names {
-		d.addName(name)
+	if d.steps > maxRequestSteps {
+		d.addTimed(tooMuchWorkFinding)
+		return
 	}
+	plan := d.addUnder("", sql, params)
+	if other := d.otherSchema(plan); other != "" {
+		d.addUnder(other, sql, params)
+	}
+}
+
+// addUnder adds a statement for the case that a schema, which may be empty, is searched first.
+func (d *draft) addUnder(first, sql string, params []any) *analysis.Plan {
+	plan := d.planOf(first, sql, nil)
+	if notNull := plan.NotNull(params); notNull != nil {
+		plan = d.planOf(first, sql, notNull)
+	}
+	for _, name := range plan.Names {
+		d.addName(d.schema.resolve(name, first))
+	}
+	d.addCalls(plan)
 	for _, gap := range plan.Gaps {
-		d.addTimed(gapFinding(gap))
+		d.addTimed(gapFinding(gap, plan.Names))
 	}
 	if plan.ReadsClock {
 		d.life = min(d.life, clockLife)
@@ -77,12 +99,24 @@ func (d *draft) add(sql string, params []any) {
 	if plan.Write != nil {
 		d.writes = append(d.writes, plan.Write)
 	}
-	for _, w := range plan.Bind(params) {
+	watches, steps := plan.Bind(params)
+	d.steps += steps
+	for _, w := range watches {
 		d.addWatch(w, plan)
 	}
+	return plan
+}
+
+func (d *draft) planOf(first, sql string, notNull []int) *analysis.Plan {
+	plan, steps := d.schema.planOf(first, sql, notNull)
+	d.steps += steps
+	return plan
 }
 
 func (d *draft) addName(name row.Name) {
+	if !slices.Contains(d.names, name) && len(d.names) < maxNames {
+		d.names = append(d.names, name)
+	}
 	if table := d.schema.table(name); table != nil {
 		d.read[table.Name] = table.Table
 	}
@@ -91,8 +125,6 @@ func (d *draft) addName(name row.Name) {
 	case known == nil:
 		d.isPending = true
 		d.life = min(d.life, max(waited, pendingLife), timedLife)
-	case known.hasTwins && name.Schema == "":
-		d.addTimed(twinsFinding(name.Table))
 	case known.timed != nil:
 		d.addTimed(*known.timed)
 	}
@@ -135,14 +167,20 @@ func wholeID(table row.Name, columns analysis.Columns) pathID {
 
 func (d *draft) whyWhole(w analysis.Watch) finding.Finding {
 	table := w.Path[0].Table
-	if w.Unindexed != nil && d.schema.table(w.Unindexed.Table) != nil {
+	switch {
+	case w.Unindexed != nil && d.schema.table(w.Unindexed.Table) != nil:
 		return unindexedFinding(table, d.schema.byName[w.Unindexed.Table], w.Unindexed.In)
+	case w.IsTooFar:
+		return longPathFinding(table)
+	case w.HasLongList:
+		return longListFinding(table)
 	}
 	return wholeFinding(table)
 }
 
 // seal returns the ticket, which it shrinks until it fits. head has the times of the request.
 func (d *draft) seal(s *sealer, head ticket, backendKey string) string {
+	d.tables.noteUpdates(d.names, d.writes)
 	for {
 		if sealed, fits := s.seal(d.ticket(head), backendKey); fits {
 			return sealed

@@ -25,7 +25,7 @@ func withTables() *Service {
 			t.Columns = append(t.Columns, row.Column{Name: column, Type: row.Type{Kind: row.Int}})
 			t.Profiles = append(t.Profiles, analysis.Profile{IsSearchable: true})
 		}
-		known[row.Name{Table: name}] = &description{table: t}
+		known[row.Name{Table: name}] = &description{table: t, session: &session{}}
 	}
 	s.tables.schema.Store(newSchema(row.PostgreSQL, known))
 	return s

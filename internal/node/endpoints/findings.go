@@ -1,8 +1,10 @@
 package endpoints
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -40,6 +42,13 @@ func longListFinding(table row.Name) finding.Finding {
 		"Return fewer rows at a time, or also select them by one value such as team_id = $1.")
 }
 
+func longPathFinding(table row.Name) finding.Finding {
+	return finding.Warn(codeWhole, table.String(),
+		fmt.Sprintf("An endpoint reaches %s by a path of more than %d joins, "+
+			"so every change of it causes refetches.", table, analysis.MaxJoins),
+		"Also select a table nearer to it by an equality such as team_id = $1, or split the statement.")
+}
+
 func timedFinding(subject, cause, fix string) finding.Finding {
 	const format = "Pages refetch an endpoint every %.0f seconds, because %s."
 	return finding.Warn(codeTimed, subject, fmt.Sprintf(format, timedLife.Seconds(), cause), fix)
@@ -48,14 +57,27 @@ func timedFinding(subject, cause, fix string) finding.Finding {
 var tooManyTablesFinding = timedFinding("request",
 	"it reads more tables than a ticket can name", "Split the endpoint.")
 
+var tooMuchWorkFinding = timedFinding("request",
+	"its statements are too large to analyze", "Split the endpoint.")
+
 func twinsFinding(table string) finding.Finding {
 	return timedFinding(table, "it reads "+table+", and several schemas have such a table",
 		"Name the schema in the statement.")
 }
 
-func gapFinding(gap analysis.Gap) finding.Finding {
+// gapFinding names the first tables of the statement, by which a developer can find it.
+func gapFinding(gap analysis.Gap, tables []row.Name) finding.Finding {
 	if gap.Function == "" {
-		return timedFinding("statement", "it runs a statement whose form Tidewire does not know",
+		var names []string
+		for _, name := range tables[:min(len(tables), 3)] {
+			names = append(names, name.Table)
+		}
+		subject := "statement"
+		if names != nil {
+			subject += " on " + strings.Join(names, ", ")
+		}
+		construct := cmp.Or(gap.Construct, "a clause or a join that Tidewire cannot analyze")
+		return timedFinding(subject, "it runs a "+subject+" with "+construct,
 			"Use plain SELECT statements with positional parameters, or declare the query.")
 	}
 	return timedFinding(gap.Function+"()",

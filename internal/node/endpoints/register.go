@@ -36,8 +36,9 @@ type request struct {
 		Params params `json:"params"`
 	} `json:"statements"`
 
-	received time.Time
-	route    string
+	received  time.Time
+	route     string
+	databases string // its [databaseHeader]
 	// form is a hash of the statements and of the number of their values. Requests with the same
 	// form have the same findings until the database changes.
 	form uint32
@@ -102,6 +103,7 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	s.counts.tickets.Add(1)
 
 	in.identify(r.Header.Get(routeHeader))
+	in.databases = r.Header.Get(databaseHeader)
 	s.Record.update(routeID(in.route), func(route *Route) {
 		route.Name = in.route
 		route.Tickets++
@@ -120,6 +122,7 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 
 func (s *Service) draftOf(in *request) *draft {
 	d := newDraft(s.tables)
+	d.addDatabases(in.databases)
 	for _, statement := range in.Statements {
 		d.add(statement.SQL, statement.Params)
 	}

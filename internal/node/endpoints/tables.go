@@ -260,7 +260,7 @@ func (t *tables) refresh(o outcome, invalidate func(*row.Table)) {
 	}
 	former := before.table(d.table.Name)
 	isNewOrAltered := former == nil || former.Table != d.table.Table
-	if isNewOrAltered || w.mayLackChanges {
+	if isNewOrAltered || w.mayLackChanges || d.outdates(before.byName[name]) {
 		invalidate(d.table.Table)
 	}
 }

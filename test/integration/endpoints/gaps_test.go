@@ -130,7 +130,7 @@ func TestWhatNoKeyFollowsIsReportedWithItsFix(t *testing.T) {
 			for _, table := range []string{"notes", "logs", "files", "users"} {
 				statements = append(statements, read("SELECT * FROM "+table+" WHERE id = 1"))
 			}
-			want = []string{"absent", "files", "public.logs", "public.notes", "public.titles", "secret_of()"}
+			want = []string{"absent", "public.logs", "public.notes", "public.titles", "secret_of()", "tenant.files"}
 		}
 		var findings []byte
 		testenv.Eventually(t, fmt.Sprint("the timed sources ", want), func() bool {

@@ -69,7 +69,7 @@ func TestAChangeSignalsOnlyTheRequestsThatItConcerns(t *testing.T) {
 		p.expect(requests, "UPDATE comments SET task_id = 2 WHERE id = 3", "comments1 comments2")
 		p.expect(requests, "UPDATE comments SET task_id = NULL WHERE id = 3", "comments2")
 		p.expect(requests, "DELETE FROM comments WHERE id = 3", "")
-		p.expect(requests, "UPDATE tasks SET title = 'new' WHERE id = 2", "comments2 tasks2")
+		p.expect(requests, "UPDATE tasks SET title = 'new' WHERE id = 2", "tasks2")
 		p.expect(requests, "UPDATE teams SET slug = 'new' WHERE id = 2", "")
 		if db.Kind != app.SQLite {
 			p.expect(map[string][]statement{"1": {commentsOf(1)}}, "TRUNCATE TABLE comments", "1")

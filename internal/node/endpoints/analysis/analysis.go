@@ -5,8 +5,8 @@
 //
 //	SELECT * FROM tasks LEFT JOIN comments ON task_id = tasks.id WHERE team_id = $1 AND NOT done
 //
-// depends only on the tasks whose team_id is $1, and on the comments whose task_id leads to such a
-// task. The second key has a [Path] with one join.
+// depends only on the open tasks whose team_id is $1, and on the comments whose task_id leads to
+// such a task. The second key has a [Path] with one join.
 //
 // One tolerant parser serves all databases. It collects only facts that must hold: equalities and
 // lists, through AND, OR, joins and subqueries. It leaves out every other condition, which can only
@@ -16,6 +16,7 @@ package analysis
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
@@ -30,6 +31,7 @@ type Table struct {
 	Sampled int
 	// HasPolicies means that row-level security may read any of its columns.
 	HasPolicies bool
+	References  []Reference
 }
 
 // Profile describes the values of a column.
@@ -51,12 +53,20 @@ type Plan struct {
 	ReadsClock bool
 	// Write is nil unless it inserts or updates.
 	Write *Write
+	// Calls has the names that it takes for harmless, although the application may have a function
+	// of that name.
+	Calls map[string]bool
+	// Steps measures the work of the analysis.
+	Steps int
 
 	keys    []key
 	columns map[row.Name]Columns // for each table of a key
-	// marks is the number of question marks that stand for parameters.
-	marks   int
-	dialect *sqldialect.Dialect
+	// required has columns without which the database would reject the statement.
+	required map[row.Name][]string
+	// optional has the parameters that it tests with IS NULL.
+	optional []int
+	params   int // their number
+	dialect  *sqldialect.Dialect
 }
 
 // Gap is something that a statement depends on and that no key follows.
@@ -64,6 +74,8 @@ type Gap struct {
 	// Function is the name of a function that may read tables. It is empty for SQL that the parser
 	// does not know.
 	Function string
+	// Construct describes such SQL without quoting a value. It may be empty.
+	Construct string
 }
 
 // Write is what a statement changes in a table.
@@ -73,7 +85,8 @@ type Write struct {
 	Columns []string // those that it sets in existing rows
 }
 
-// maxSteps bounds the work for parsing a statement, and again for choosing its keys.
+// maxSteps bounds the work for parsing a statement, again for choosing its keys, and again for
+// binding its parameters.
 const maxSteps = 200_000
 
 // analyzer holds the state of one analysis.
@@ -82,6 +95,11 @@ type analyzer struct {
 	describe func(row.Name) *Table
 	uses     []*use
 	steps    int
+	notNull  map[int]bool // by parameter
+	// mentions counts names, in lower case.
+	mentions map[string]int
+	// children has, for each table, those to which it leaves the signals for its inserts.
+	children map[row.Name][]row.Name
 
 	// words has the texts of all tokens, in lower case.
 	words map[string]bool
@@ -92,18 +110,29 @@ type analyzer struct {
 }
 
 // Analyze returns the plan of a statement. describe returns nil for a name that is no followed
-// table. The plan has no keys for such a name, and no gap: the caller knows better why.
-func Analyze(sql string, engine row.Engine, describe func(row.Name) *Table) *Plan {
+// table. The plan has no keys for such a name, and no gap: the caller knows better why. With
+// the result of [Plan.NotNull], the plan holds only while those parameters have values.
+func Analyze(sql string, engine row.Engine, describe func(row.Name) *Table, notNull ...int) *Plan {
 	a := &analyzer{
-		Plan:     &Plan{dialect: sqldialect.Of(engine), columns: map[row.Name]Columns{}},
+		Plan: &Plan{
+			Calls: map[string]bool{}, dialect: sqldialect.Of(engine),
+			columns: map[row.Name]Columns{}, required: map[row.Name][]string{},
+		},
+		notNull: map[int]bool{}, mentions: map[string]int{}, children: map[row.Name][]row.Name{},
 		describe: describe, words: map[string]bool{}, takesRows: map[row.Name]bool{},
 	}
-	for _, statement := range a.lex(sql, engine).split(";") {
+	for _, param := range notNull {
+		a.notNull[param] = true
+	}
+	ts := a.lex(sql, engine)
+	a.countMentions(ts)
+	for _, statement := range ts.split(";") {
 		a.statement(statement)
 	}
 	if a.isSpent() {
 		a.giveUp()
 	}
+	a.Steps = a.steps
 	a.steps = 0
 	for _, u := range a.uses {
 		if _, isKnown := a.columns[u.table.Name]; !isKnown {
@@ -111,19 +140,20 @@ func Analyze(sql string, engine row.Engine, describe func(row.Name) *Table) *Pla
 		}
 		a.keys = append(a.keys, a.keysOf(u)...)
 	}
+	a.Steps += a.steps
 	return a.Plan
 }
 
 func (a *analyzer) statement(ts terms) {
 	switch {
-	case len(ts) == 0, isControl(ts):
+	case len(ts) == 0, isControl(ts), a.isSetting(ts):
 	case ts.isQuery():
 		a.query(ts, nil, nil)
 	case ts.has(0, "insert", "update", "delete"):
 		a.takesAll = true // A trigger may compute what it returns from any column.
 		a.write(ts)
 	default:
-		a.giveUp()
+		a.addGap(Gap{Construct: "a command other than SELECT, INSERT, UPDATE or DELETE"})
 	}
 }
 
@@ -131,6 +161,19 @@ func (a *analyzer) statement(ts terms) {
 func isControl(ts terms) bool {
 	return ts.has(0, "begin", "start", "commit", "rollback", "savepoint", "release") ||
 		ts.has(0, "set") && (ts.has(1, "transaction", "names") || ts.has(2, "transaction"))
+}
+
+// decisiveWords in a SET choose tables or roles, change what SQL means, or begin another statement.
+var decisiveWords = strings.Fields(`search_path schema role authorization session_authorization
+	sql_mode standard_conforming_strings transform_null_equals statement (`)
+
+// isSetting reports whether a statement only sets or shows a setting on which no key depends.
+func (a *analyzer) isSetting(ts terms) bool {
+	if ts.has(0, "show") { // MySQL also shows tables and their sizes.
+		return a.dialect.TypedParams || ts.contains("variables") && !ts.contains("where")
+	}
+	isDecisive := func(t term) bool { return slices.Contains(decisiveWords, strings.ToLower(t.Text)) }
+	return ts.has(0, "set") && !slices.ContainsFunc(ts, isDecisive)
 }
 
 // giveUp notes that a part of the statement is not understood. The analysis goes on, because the
@@ -146,16 +189,25 @@ func (a *analyzer) addGap(g Gap) {
 
 func (a *analyzer) spend(steps int) { a.steps += steps }
 
+// spendOn counts a pass over some terms, each of which costs less than a step.
+func (a *analyzer) spendOn(ts terms) { a.spend(len(ts) / 8) }
+
 func (a *analyzer) isSpent() bool { return a.steps > maxSteps }
 
 // ColumnsOf returns the columns of a table that the statement may read.
 func (p *Plan) ColumnsOf(table row.Name) Columns { return p.columns[table] }
 
+// MayRead reports whether the statement could also run on a namesake of a table, which has some
+// columns.
+func (p *Plan) MayRead(table row.Name, columns []string) bool {
+	return !slices.ContainsFunc(p.required[table], func(name string) bool { return !slices.Contains(columns, name) })
+}
+
 // Size estimates the bytes of the plan.
 func (p *Plan) Size() int {
-	size := 200 + 50*len(p.Names)
-	for _, columns := range p.columns {
-		size += 50 + len(columns)
+	size := 400 + 50*(len(p.Names)+len(p.Calls)) + 8*len(p.optional)
+	for table, columns := range p.columns {
+		size += 100 + len(columns) + 16*len(p.required[table])
 	}
 	for _, k := range p.keys {
 		size += 100 * len(k.path)

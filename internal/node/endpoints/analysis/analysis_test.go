@@ -23,6 +23,19 @@ var columns = map[string]string{
 	"likes":    "id:5000 comment_id:2000",
 	"flags":    "id:5000 like_id:2000",
 	"votes":    "id:5000 flag_id:2000",
+	"boards":   "id:5000 team_id:1000 is_open:2 maker_id!:2000",
+	"cards":    "id:5000 board_id:2000 is_late:2 cover_id!:2000 parent_id!:2000",
+	"covers":   "id:5000 card_id!:2000 is_shown:2",
+}
+
+func refersTo(column, table string) analysis.Reference {
+	return analysis.Reference{Column: column, Target: row.Name{Schema: "public", Table: table}, TargetColumn: "id"}
+}
+
+var references = map[string][]analysis.Reference{
+	"boards": {refersTo("maker_id", "users")},
+	"cards":  {refersTo("cover_id", "covers"), refersTo("parent_id", "cards")},
+	"covers": {refersTo("card_id", "cards")},
 }
 
 func describer(engine row.Engine) func(row.Name) *analysis.Table {
@@ -30,7 +43,7 @@ func describer(engine row.Engine) func(row.Name) *analysis.Table {
 		if columns[name.Table] == "" {
 			return nil
 		}
-		t := &analysis.Table{Sampled: 5000}
+		t := &analysis.Table{Sampled: 5000, References: references[name.Table]}
 		t.Table = &row.Table{Name: row.Name{Schema: "public", Table: name.Table}, Engine: engine, Key: []int{0}}
 		for i, field := range strings.Fields(columns[name.Table]) {
 			name, count, _ := strings.Cut(field, ":")
@@ -41,6 +54,9 @@ func describer(engine row.Engine) func(row.Name) *analysis.Table {
 			}
 			if c.Name != name && engine == row.MySQL {
 				c.Type.Folding = row.FoldsCase
+			}
+			if strings.HasPrefix(name, "is_") {
+				c.Type.Kind = row.Bool
 			}
 			distinct, _ := strconv.Atoi(count)
 			t.Columns = append(t.Columns, c)
@@ -53,7 +69,7 @@ func describer(engine row.Engine) func(row.Name) *analysis.Table {
 // known has the values that the cases use, by their hashes.
 var known = func() map[uint32]string {
 	values := map[uint32]string{}
-	singles := strings.Fields("1 2 3 7 8 -7 acme 007")
+	singles := strings.Fields("1 2 3 7 8 -7 acme 007 true false")
 	for _, first := range singles {
 		values[analysis.Hash(0, first)] = first
 		for _, second := range singles {
@@ -74,7 +90,9 @@ func summary(t *testing.T, engine row.Engine, sql, params string) string {
 	}
 	plan := analysis.Analyze(sql, engine, describer(engine))
 	var parts []string
-	for _, w := range plan.Bind(decoded) {
+	plan = analysis.Analyze(sql, engine, describer(engine), plan.NotNull(decoded)...)
+	watches, _ := plan.Bind(decoded)
+	for _, w := range watches {
 		var steps, values []string
 		for _, s := range w.Path {
 			steps = append(steps, s.Table.Table+"."+strings.TrimPrefix(s.In+":", ":")+strings.Join(s.Out, "+"))
@@ -84,6 +102,12 @@ func summary(t *testing.T, engine row.Engine, sql, params string) string {
 		}
 		if w.Path.IsWhole() {
 			values = []string{"*"}
+			if w.SkipsInserts {
+				values = append(values, "old")
+			}
+			if w.IsTooFar {
+				values = append(values, "far")
+			}
 		}
 		parts = append(parts, strings.Join(steps, ">")+"="+strings.Join(values, ","))
 	}
@@ -130,7 +154,7 @@ var planCases = map[row.Engine][]planCase{
 		{`select * from tasks where done between false and team_id = 7`, ``, "tasks.=*"},
 		{`select * from tasks where case when done and team_id = 7 and x then false else true end`, ``, "tasks.=*"},
 		{`select * from teams where slug = $1::char`, `"acme"`, "teams.=*"},
-		{`select * from teams where slug = any($1)`, `"{acme}"`, "teams.=*"},
+		{`select * from teams where slug = any($1)`, `"{{acme}}"`, "teams.=*"},
 		{`select * from teams where slug = E'acm\x65'`, ``, "teams.=*"},
 		{`select * from teams where slug = $1`, `"2027-01-05T00:00:00.000Z"`, "teams.=*"},
 		{`select * from tasks where team_id = $2`, `7`, "tasks.=*"},
@@ -156,11 +180,12 @@ var planCases = map[row.Engine][]planCase{
 			`select * from users join comments on author_id = users.id where task_id = 1`, ``,
 			"comments.task_id=1 users.=*",
 		},
-		{ // The fourth join is one too many.
+		{
 			`select (select 1 from votes where flag_id = flags.id) from flags join likes on likes.id = like_id
 			join comments on comments.id = comment_id join tasks on tasks.id = task_id where team_id = 7`, ``,
 			"comments.task_id>tasks.id:team_id=7 flags.like_id>likes.id:comment_id>comments.id:task_id>tasks.id:team_id=7 " +
-				"likes.comment_id>comments.id:task_id>tasks.id:team_id=7 tasks.team_id=7 votes.=*",
+				"likes.comment_id>comments.id:task_id>tasks.id:team_id=7 tasks.team_id=7 " +
+				"votes.flag_id>flags.id:like_id>likes.id:comment_id>comments.id:task_id>tasks.id:team_id=7",
 		},
 
 		{
@@ -194,7 +219,7 @@ var planCases = map[row.Engine][]planCase{
 		},
 		{`select count(*), (select max(id) from users) from tasks where false`, ``, "users.=*"},
 		{`select id from tasks where team_id = 7 union all select id from teams where id = 8`, ``, "tasks.team_id=7 teams.id=8"},
-		{`with teams as (select * from tasks where team_id = 7) select * from teams where id = 1`, ``, "tasks.team_id=7"},
+		{`with teams as (select * from tasks where team_id = 7) select * from teams where id = 1`, ``, "tasks.id=1"},
 		{`select * from tasks where id in (select task_id from a_view where team_id = 7)`, ``, "tasks.=*"},
 
 		// Conditions outside a limit, a window or an aggregate do not narrow the rows inside.
@@ -308,7 +333,9 @@ func FuzzAnalyze(f *testing.F) {
 	f.Fuzz(func(t *testing.T, number uint8, sql string) {
 		engine := row.Engine(number % 3)
 		plan := analysis.Analyze(sql, engine, describer(engine))
-		for _, w := range plan.Bind([]any{json.Number("7"), []any{"a", nil}}) {
+		params := []any{json.Number("7"), []any{"a", nil}}
+		watches, _ := analysis.Analyze(sql, engine, describer(engine), plan.NotNull(params)...).Bind(params)
+		for _, w := range watches {
 			decoded, ok := analysis.DecodePath(w.Path.Encode())
 			if !ok || fmt.Sprint(decoded) != fmt.Sprint(w.Path) {
 				t.Errorf("the path %v is decoded as %v", w.Path, decoded)

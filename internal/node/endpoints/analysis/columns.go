@@ -128,9 +128,57 @@ func (a *analyzer) noteName(ts terms, i int, s *scope) {
 	switch name := ts[i].Text; {
 	case ts.has(i+1, ".") && ts.has(i+2, "*"):
 		a.takeRows(s, name)
-	case ts.has(i+1, "."), ts.has(i-1, ".", "as"):
-	case a.dialect.TypedParams: // Only PostgreSQL has values that are rows.
+	case !a.dialect.TypedParams: // Only PostgreSQL has values that are rows.
+	case ts.has(i+1, "."), ts.has(i-1, "as"):
+	case i >= 2 && ts.has(i-1, "."):
+		a.noteField(a.itemsNamed(s, ts[i-2].Text), name)
+	default:
 		a.takeRows(s, name)
+	}
+}
+
+// noteField looks at t.name. Unless t has such a column, PostgreSQL takes that for name(t).
+func (a *analyzer) noteField(items []item, name string) {
+	if a.haveColumn(items, name) || slices.Contains(systemColumns, name) {
+		return
+	}
+	a.Calls[name] = true
+	for _, it := range items {
+		a.takeRowsOf(it)
+		if it.table != nil {
+			a.addGap(Gap{Function: name})
+		}
+	}
+}
+
+// haveColumn reports whether one of some items is known to have a column.
+func (a *analyzer) haveColumn(items []item, name string) bool {
+	return slices.ContainsFunc(items, func(it item) bool {
+		if it.block == nil || a.isSpent() {
+			return it.table != nil && it.table.Column(name) >= 0
+		}
+		a.spend(1 + len(it.block.list)/8)
+		return slices.ContainsFunc(it.block.list, func(element terms) bool {
+			alias, _ := aliasOf(element)
+			qualifier, isStar := starOf(element)
+			return alias == name || isStar && a.haveColumn(a.itemsNamed(it.block.scope, qualifier), name)
+		})
+	})
+}
+
+// require notes an operand or an element of a SELECT list, if it can only be a column of one table.
+func (a *analyzer) require(element terms, s *scope) {
+	expression, _ := element.cut("as")
+	parts, rest := expression.dotted()
+	isCertain := len(parts) > 1 || len(parts) == 1 && s.outer == nil && len(s.items) == 1
+	if !isCertain || len(rest) > 0 {
+		return
+	}
+	for _, it := range a.itemsNamed(s, tableName(parts).Schema) {
+		name := parts[len(parts)-1]
+		if it.table != nil && it.table.Column(name) >= 0 && !slices.Contains(a.required[it.table.Name], name) {
+			a.required[it.table.Name] = append(a.required[it.table.Name], name)
+		}
 	}
 }
 

@@ -27,19 +27,17 @@ const (
 // subqueries in the condition, which matter only within a context.
 func (a *analyzer) condition(ts terms, b *block, within *context) []*fact {
 	ts = ts.bare()
+	a.spendOn(ts)
 	if ts.contains("xor") || a.dialect.PipesAreOr && ts.contains("||") {
 		a.scan(ts, b, within)
 		return nil
 	}
 	if operands := ts.split("or"); len(operands) > 1 {
-		or := &fact{kind: either}
+		var branches [][]*fact
 		for _, operand := range operands {
-			or.branches = append(or.branches, a.condition(operand, b, within))
+			branches = append(branches, a.condition(operand, b, within))
 		}
-		if slices.ContainsFunc(or.branches, func(facts []*fact) bool { return len(facts) == 0 }) {
-			return nil
-		}
-		return []*fact{or}
+		return eitherOf(branches)
 	}
 	if operands := ts.split("and"); len(operands) > 1 {
 		var facts []*fact
@@ -51,9 +49,27 @@ func (a *analyzer) condition(ts terms, b *block, within *context) []*fact {
 	return a.predicate(ts, b, within)
 }
 
+// eitherOf returns the facts of an OR, from those of its branches.
+func eitherOf(branches [][]*fact) []*fact {
+	branches = slices.DeleteFunc(branches, isImpossible)
+	switch {
+	case len(branches) == 0:
+		return []*fact{{kind: impossible}}
+	case len(branches) == 1:
+		return branches[0]
+	case slices.ContainsFunc(branches, func(facts []*fact) bool { return len(facts) == 0 }):
+		return nil
+	}
+	return []*fact{{kind: either, branches: branches}}
+}
+
+func isImpossible(facts []*fact) bool {
+	return slices.ContainsFunc(facts, func(f *fact) bool { return f.kind == impossible })
+}
+
 // predicate is [analyzer.condition] for a condition without AND and OR.
 func (a *analyzer) predicate(ts terms, b *block, within *context) []*fact {
-	if isFalse(ts) {
+	if isFalse(ts) || a.isRuledOut(ts) {
 		return []*fact{{kind: impossible}}
 	}
 	if ts.has(0, "exists") && ts[1:].isSubquery() {
@@ -66,21 +82,28 @@ func (a *analyzer) predicate(ts terms, b *block, within *context) []*fact {
 	sides := ts.split("=", "in")
 	if len(sides) != 2 || sides[0].contains("not") {
 		a.scan(ts, b, within)
-		return nil
+		return a.truthOf(ts, b.scope)
 	}
 	left, right := sides[0], sides[1]
+	a.require(left, b.scope)
 	isIn := ts.has(len(left), "in")
-	if isIn && right.isSubquery() && a.areColumns(left.tuple(), b.scope) {
+	comparesQuery := right.isSubquery() && a.areColumns(left.tuple(), b.scope)
+	if comparesQuery && isIn {
+		a.scan(left, b, within)
 		return a.inSubquery(left.tuple(), right[0].inner, b, within)
 	}
 	a.scan(ts, b, within)
 	switch {
+	case comparesQuery: // Any row may displace the one that it returns, as under a limit.
+		return a.compared(left.tuple(), a.queryWithoutKeys(right[0].inner, b.scope, within), b.scope)
 	case isIn && len(right) == 1 && right.has(0, "("):
 		return a.inList(left.tuple(), right[0].inner.split(","), b.scope)
 	case isIn:
 		return nil
 	case len(right) == 2 && right.has(0, "any"):
 		return a.inArray(left, right[1].inner, b.scope)
+	case isCaseCall(left.bare()):
+		return a.caseless(left.bare()[1].inner, right.bare(), b.scope)
 	}
 	return a.equalities(left.tuple(), right.tuple(), b.scope)
 }
@@ -91,6 +114,52 @@ func isFalse(ts terms) bool {
 		return slices.Contains([]string{"0 1", "1 0"}, ts[0].Raw+" "+ts[2].Raw)
 	}
 	return len(ts) == 1 && strings.EqualFold(ts[0].Raw, "false")
+}
+
+// isRuledOut recognizes $1 IS NULL for a parameter that is known to have a value.
+func (a *analyzer) isRuledOut(ts terms) bool {
+	operand, rest := ts.cut("is")
+	if len(rest) != 1 || !rest.has(0, "null") {
+		return false
+	}
+	v, ok := valueOf(operand)
+	if !ok || v.param == 0 || v.isConverted && !a.dialect.TypedParams { // That cast may give NULL.
+		return false
+	}
+	a.optional = append(a.optional, v.param)
+	return a.notNull[v.param]
+}
+
+// truthOf returns the fact of a boolean column that stands alone, or after NOT.
+func (a *analyzer) truthOf(ts terms, s *scope) []*fact {
+	isTrue := !ts.has(0, "not")
+	if !isTrue {
+		ts = ts[1:]
+	}
+	c, ok := a.column(ts, s)
+	if !ok || familyOf(c.described().Type) != booleans {
+		return nil
+	}
+	return []*fact{{kind: listed, column: c, values: []value{{literal: isTrue}}}}
+}
+
+func isCaseCall(ts terms) bool { return len(ts) == 2 && ts.has(0, "lower", "upper") && ts.has(1, "(") }
+
+// caseless returns the fact of lower(a) = $1, or of upper(a::text) = upper($1).
+func (a *analyzer) caseless(argument, other terms, s *scope) []*fact {
+	if uncast, typeName := argument.cut("::"); len(typeName) == 1 && typeName.has(0, "text") {
+		argument = uncast
+	}
+	if isCaseCall(other) {
+		other = other[1].inner
+	}
+	c, isColumn := a.column(argument, s)
+	v, isValue := valueOf(other)
+	if !isColumn || !isValue || familyOf(c.described().Type) != texts || !v.fits(c) {
+		return nil
+	}
+	v.needsASCII = true
+	return []*fact{{kind: listed, column: c, values: []value{v}}}
 }
 
 func (a *analyzer) areColumns(expressions []terms, s *scope) bool {
@@ -157,21 +226,48 @@ func (a *analyzer) inArray(left, array terms, s *scope) []*fact {
 // inSubquery returns the facts of a IN (SELECT b …). They also narrow the rows of the subquery,
 // because a row with another value cannot make the condition true.
 func (a *analyzer) inSubquery(left []terms, query terms, b *block, within *context) []*fact {
-	compared := &context{outer: within}
-	parsed, shown := a.subquery(query, b.scope, compared)
+	if operands := unionOf(query); operands != nil {
+		var branches [][]*fact
+		for _, operand := range operands {
+			branches = append(branches, a.inSubquery(left, operand, b, within))
+		}
+		return eitherOf(branches)
+	}
+	narrowed := &context{outer: within}
+	parsed, shown := a.subquery(query, b.scope, narrowed)
 	a.expandStars(parsed)
-	inner := shown()
-	if inner == nil || len(inner.list) != len(left) {
+	narrowed.add(a.compared(left, shown(), b.scope))
+	return narrowed.facts
+}
+
+// unionOf returns the operands of a UNION, or nil unless the query keeps all their rows.
+func unionOf(query terms) []terms {
+	operands := query.split("union")
+	if len(operands) == 1 || query.contains("with", "intersect", "except", "limit", "offset", "fetch") {
+		return nil
+	}
+	for i, operand := range operands {
+		operands[i] = operand.skip("all", "distinct")
+		if operands[i].isSubquery() {
+			operands[i] = operands[i][0].inner
+		}
+	}
+	return operands
+}
+
+// compared returns the facts that some columns equal those which a block returns. It may be nil.
+func (a *analyzer) compared(left []terms, inner *block, s *scope) (facts []*fact) {
+	if inner == nil || inner.mayInventRow() || len(inner.list) != len(left) {
 		return nil
 	}
 	for i := range left {
-		x, isColumn := a.column(left[i], b.scope)
+		x, isColumn := a.column(left[i], s)
 		y, isReturned := a.returned(inner, inner.list[i])
 		if isColumn && isReturned {
-			compared.add([]*fact{{kind: joined, column: x, peer: y}})
+			facts = append(facts, &fact{kind: joined, column: x, peer: y})
 		}
 	}
-	return compared.facts
+	return facts
 }
 
 // oneOf returns the fact that a column equals one of some expressions, if all are values.

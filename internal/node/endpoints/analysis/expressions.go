@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -17,33 +18,40 @@ const (
 	clockCall
 )
 
+// calls has the keywords, and the functions that MySQL has too.
 var calls = kindsOf(map[callKind]string{
 	pureCall: `all and any array as between by case cast convert cube distinct else escape exists
 		filter from group grouping ilike in interval is like limit not offset on or over rollup row
 		sets some then using values when where zone
 		binary char character datetime decimal numeric time timestamp timestamptz varchar varying
-		abs ceil ceiling floor greatest least mod power round sign sqrt trunc
-		coalesce if ifnull iif isnull nullif field find_in_set
-		btrim char_length concat concat_ws hex instr lcase left length lower lpad ltrim md5 replace
-		right rpad rtrim split_part strpos substr substring trim ucase unaccent upper
-		date date_add date_format date_part date_sub date_trunc datediff day extract hour julianday
-		month strftime timestampdiff to_char to_timestamp year
+		abs ceil ceiling floor greatest least mod power rand round sign sqrt
+		coalesce if ifnull isnull nullif field find_in_set
+		char_length concat concat_ws hex instr lcase left length lower lpad ltrim md5 replace
+		reverse right rpad rtrim substr substring trim ucase upper
+		date date_add date_format date_sub datediff day extract hour month timestampdiff to_char year
 		dense_rank first_value lag last_value lead ntile rank row_number
+		json json_array json_contains json_contains_path json_extract json_length json_object
+		json_quote json_type json_unquote against match database version`,
+	aggregateCall: `avg count group_concat json_arrayagg json_objectagg max min stddev_pop stddev_samp
+		sum var_pop var_samp`,
+	clockCall: `curdate current_date current_time current_timestamp curtime localtime localtimestamp
+		now sysdate unix_timestamp utc_date utc_time utc_timestamp`,
+})
+
+// callsBeyondMySQL has the other functions. On MySQL, such a name stands for a stored function,
+// which the catalog may not even show.
+var callsBeyondMySQL = kindsOf(map[callKind]string{
+	pureCall: `random trunc iif btrim split_part strpos unaccent
+		date_part date_trunc julianday strftime to_timestamp
 		array_length array_position array_remove array_to_string cardinality generate_series unnest
-		json json_array json_build_array json_build_object json_contains json_contains_path
-		json_each json_extract json_length json_object json_quote json_type json_unquote jsonb
-		jsonb_array_elements jsonb_array_elements_text jsonb_array_length jsonb_build_array
-		jsonb_build_object jsonb_extract_path jsonb_extract_path_text jsonb_typeof row_to_json
-		to_json to_jsonb
-		against match plainto_tsquery setweight similarity to_tsquery to_tsvector ts_rank
-		websearch_to_tsquery
-		current_database current_schema database sqlite_version to_regclass version`,
-	aggregateCall: `array_agg avg bool_and bool_or count group_concat json_agg json_arrayagg
-		json_group_array json_group_object json_object_agg json_objectagg jsonb_agg jsonb_group_array
-		jsonb_object_agg max min string_agg sum total`,
-	clockCall: `age clock_timestamp curdate current_date current_time current_timestamp curtime
-		localtime localtimestamp now statement_timestamp sysdate transaction_timestamp unix_timestamp
-		unixepoch utc_date utc_time utc_timestamp`,
+		json_build_array json_build_object json_each jsonb jsonb_array_elements
+		jsonb_array_elements_text jsonb_array_length jsonb_build_array jsonb_build_object
+		jsonb_extract_path jsonb_extract_path_text jsonb_typeof row_to_json to_json to_jsonb
+		plainto_tsquery setweight similarity to_tsquery to_tsvector ts_rank websearch_to_tsquery
+		current_database current_schema sqlite_version to_regclass`,
+	aggregateCall: `array_agg bool_and bool_or json_agg json_group_array json_group_object
+		json_object_agg jsonb_agg jsonb_group_array jsonb_object_agg string_agg total`,
+	clockCall: `age clock_timestamp statement_timestamp transaction_timestamp unixepoch`,
 })
 
 func kindsOf(lists map[callKind]string) map[string]callKind {
@@ -68,6 +76,7 @@ var (
 // scan goes through expressions of a block that give no facts. It analyzes their subqueries, and
 // notes whatever else they depend on.
 func (a *analyzer) scan(ts terms, b *block, within *context) {
+	a.spendOn(ts)
 	for i, t := range ts {
 		if t.isName() {
 			a.noteName(ts, i, b.scope)
@@ -96,7 +105,7 @@ func isInTable(ts terms, i int) bool {
 
 // group scans the brackets at i, which may hold the arguments of a function.
 func (a *analyzer) group(ts terms, i int, b *block, within *context) {
-	switch callBefore(ts, i) {
+	switch a.callBefore(ts, i) {
 	case unknownCall:
 		a.addGap(Gap{Function: ts[i-1].Text})
 	case clockCall:
@@ -116,7 +125,8 @@ func (a *analyzer) group(ts terms, i int, b *block, within *context) {
 	}
 }
 
-func callBefore(ts terms, i int) callKind {
+// callBefore returns what the brackets at i call, and notes its name.
+func (a *analyzer) callBefore(ts terms, i int) callKind {
 	switch {
 	case i == 0 || !ts[i].Is("(") || !ts[i-1].isName():
 		return pureCall
@@ -125,5 +135,13 @@ func callBefore(ts terms, i int) callKind {
 	case len(ts[i].inner) == 0 && ts.has(i-1, "date", "time", "datetime", "julianday"):
 		return clockCall
 	}
-	return calls[strings.ToLower(ts[i-1].Text)]
+	name := strings.ToLower(ts[i-1].Text)
+	a.Calls[ts[i-1].Text] = true
+	switch {
+	case a.dialect.Embedded && strings.HasPrefix(name, "django_"): // Django adds them to a connection.
+		return pureCall
+	case a.dialect.HiddenFunctions:
+		return calls[name]
+	}
+	return cmp.Or(calls[name], callsBeyondMySQL[name])
 }

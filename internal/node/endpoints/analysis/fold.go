@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -18,12 +19,15 @@ const (
 	texts
 	uuids
 	labels
+	booleans
 )
 
 func familyOf(t row.Type) family {
 	switch t.Kind {
 	case row.Int, row.Numeric:
 		return integers
+	case row.Bool:
+		return booleans
 	case row.UUID:
 		return uuids
 	case row.Enum:
@@ -61,12 +65,16 @@ func canJoin(x, y column) bool {
 	isExact := func(c row.Collation) bool { return c == row.C || c == row.CUTF8 || c == row.Locale }
 	comparesAlike := a.Collation == b.Collation || isExact(a.Collation) && isExact(b.Collation)
 	return CanTest(y.use.table.Table, y.index) && familyOf(a) == familyOf(b) &&
-		familyOf(a) != labels && comparesAlike && a.CollationName == b.CollationName
+		familyOf(a) != labels && familyOf(a) != booleans &&
+		comparesAlike && a.CollationName == b.CollationName
 }
 
 // Fold returns a text that is the same for all values that the database may take for equal. It
 // ignores case and trailing spaces. ok is false if the value may equal any other.
 func Fold(t row.Type, v row.Value) (text string, ok bool) {
+	if t.Kind == row.Bool && (v.Kind() == row.Bool || v.Kind() == row.Int) {
+		return strconv.FormatBool(v.Bool()), true
+	}
 	kind := t.Kind
 	if kind == row.Dynamic {
 		kind = row.Text
@@ -83,6 +91,11 @@ func Fold(t row.Type, v row.Value) (text string, ok bool) {
 var (
 	integer    = regexp.MustCompile(`^(?:(-)0*([1-9]\d*)|0*(\d+))(?:\.0*)?$`)
 	uuidDigits = strings.NewReplacer("-", "", "{", "", "}", "")
+	// asciiTwins replaces the small letters that upper or lower may turn into ASCII.
+	asciiTwins = strings.NewReplacer("ı", "i", "\u0307", "", "ſ", "s", "ß", "ss",
+		"ﬀ", "ff", "ﬁ", "fi", "ﬂ", "fl", "ﬃ", "ffi", "ﬄ", "ffl", "ﬅ", "st", "ﬆ", "st")
+	// truths has the usual spellings of a boolean in PostgreSQL.
+	truths = map[string]bool{"t": true, "true": true, "f": false, "false": false}
 )
 
 func foldText(t row.Type, text string) (string, bool) {
@@ -93,12 +106,15 @@ func foldText(t row.Type, text string) (string, bool) {
 			return "", false
 		}
 		return parts[1] + parts[2] + parts[3], true
+	case booleans: // MySQL and SQLite store numbers, and all but zero are true.
+		number, ok := foldText(row.Type{Kind: row.Int}, text)
+		return strconv.FormatBool(number != "0"), ok
 	case uuids:
 		return strings.ToLower(uuidDigits.Replace(text)), true
 	case labels: // MySQL takes any other text for a position, or finds a label by its collation.
 		return strings.ToLower(text), slices.Contains(t.Labels, text)
 	case texts:
-		return strings.ToLower(strings.TrimRight(text, " ")), t.Folding.Knows(text)
+		return asciiTwins.Replace(strings.ToLower(strings.TrimRight(text, " "))), t.Folding.Knows(text)
 	case untestable:
 	}
 	return "", false

@@ -72,9 +72,7 @@ func (a *analyzer) source(ts terms, b *block, within *context) (_ item, alias te
 	}
 	ts = ts.skip("lateral", "only")
 	if ts.has(0, "(") && ts[:1].isSubquery() {
-		inner, shown := a.subquery(ts[0].inner, visible, within)
-		output := func(name string) (column, bool) { return a.output(shown(), name) }
-		return item{block: inner, column: output}, ts[1:]
+		return a.derived(row.Name{}, ts[0].inner, visible, within), ts[1:]
 	}
 	if ts.has(0, "(") && ts[0].inner.has(0, "values") {
 		a.scan(ts[:1], b, within)
@@ -90,10 +88,20 @@ func (a *analyzer) source(ts terms, b *block, within *context) (_ item, alias te
 		a.scan(ts[:len(ts)-len(rest)+1], b, within)
 		return item{name: name}, rest[1:]
 	}
-	if name.Schema == "" && a.containsName(b.scope.allCommonTables(), name.Table) {
-		return item{name: name}, rest
+	switch common := a.findCommon(b.scope, name.Table); {
+	case common == nil || name.Schema != "":
+		return a.table(name, within), rest
+	case common.body != nil:
+		return a.derived(name, common.body, &scope{common: common.previous}, within), rest
 	}
-	return a.table(name, within), rest
+	return item{name: name}, rest
+}
+
+// derived returns the item for a subquery.
+func (a *analyzer) derived(name row.Name, query terms, visible *scope, within *context) item {
+	inner, shown := a.subquery(query, visible, within)
+	output := func(name string) (column, bool) { return a.output(shown(), name) }
+	return item{name: name, block: inner, column: output}
 }
 
 // aliased applies what follows a source, such as AS t, to its item.

@@ -15,6 +15,8 @@ type key struct {
 	tests []test
 	// unindexed is a column whose index would give tests to a key without any. It may be zero.
 	unindexed column
+	// These are as in [Watch].
+	isTooFar, skipsInserts bool
 }
 
 // test says that a column has one of some values.
@@ -24,6 +26,8 @@ type test struct {
 }
 
 func (t test) isList() bool { return len(t.values) > 1 || t.values[0].isArray }
+
+func (t test) isBoolean() bool { return familyOf(t.described().Type) == booleans }
 
 // isSelective reports whether the test alone is likely to tell tenants apart.
 func (t test) isSelective() bool { return shareOf(t.column) <= selectiveShare }
@@ -43,14 +47,19 @@ type choice struct {
 	share float64
 }
 
+// MaxJoins bounds the joins of a path.
+const MaxJoins = 6
+
 const (
-	maxJoins   = 3
 	maxNesting = 4 // of the ORs whose branches get their own keys
 
 	uniqueShare    = 1e-6
 	selectiveShare = 0.05
-	listLength     = 10 // is assumed for a list, so that statements of one form get the same keys
-	joinCost       = 2  // lets a key without lookups win over a similar one with them
+	// flagShare is the least for a key of only booleans. It cannot tell tenants apart, so all
+	// others win.
+	flagShare  = 1e30
+	listLength = 10 // is assumed for a list, so that statements of one form get the same keys
+	joinCost   = 2  // lets a key without lookups win over a similar one with them
 )
 
 // keysOf returns the keys of a use that select the fewest rows.
@@ -58,7 +67,19 @@ func (a *analyzer) keysOf(u *use) []key {
 	if a.isSpent() {
 		return ownKey(u, nil).keys
 	}
-	return a.choose(u, knowledge{a: a}.with(u.context.all()), 0, 0).keys
+	known := knowledge{a: a}.with(u.context.all())
+	best := a.choose(u, known, 0, 0)
+	if len(best.keys) != 1 || best.share < flagShare {
+		return best.keys
+	}
+	whole := best.keys[0]
+	whole.path, whole.tests = WholeTable(u.table.Name), nil
+	whole.skipsInserts = known.isParent(u)
+	// A key of only booleans would signal inserts, and hide the advice that gives a better one.
+	if whole.skipsInserts || whole.isTooFar || whole.unindexed.use != nil {
+		return []key{whole}
+	}
+	return best.keys
 }
 
 // knowledge is a set of facts that hold together.
@@ -97,7 +118,7 @@ func (k knowledge) with(facts []*fact) knowledge {
 // choose compares the best single key with the keys for the branches of each OR. It tries only the
 // facts from position first on, since the order in which two ORs are opened makes no difference.
 func (a *analyzer) choose(u *use, known knowledge, first, nesting int) choice {
-	if slices.ContainsFunc(known.facts, func(f *fact) bool { return f.kind == impossible }) {
+	if isImpossible(known.facts) {
 		return choice{}
 	}
 	best := known.bestKey(u, nil)
@@ -135,28 +156,43 @@ func (k knowledge) bestKey(u *use, behind []*use) choice {
 			tests = append(tests, test{c, list})
 			continue
 		}
+		// A use that the path has passed reaches these columns with fewer joins.
+		if slices.ContainsFunc(equals, func(peer column) bool { return slices.Contains(behind, peer.use) }) {
+			continue
+		}
 		for _, peer := range equals {
-			if peer.use != u && !slices.Contains(behind, peer.use) {
+			if peer.use != u {
 				edges = append(edges, edge{c, peer})
 			}
 		}
 	}
 	best := ownKey(u, tests)
-	if len(behind) == maxJoins || best.share <= uniqueShare*listLength {
+	isAtEnd := len(behind) >= MaxJoins // Further joins only show that a key is too far.
+	if isAtEnd && best.share < flagShare || best.share <= uniqueShare*listLength {
 		return best
 	}
 	for _, e := range edges {
 		further := k.bestKey(e.to.use, append(slices.Clip(behind), u))
 		share := further.share * rowsPerValue(e.to) * joinCost
 		joined := further.keys[0]
-		if !e.to.profile().IsSearchable && joined.tests != nil {
-			joined.unindexed = e.to
+		switch isUseful := further.share < flagShare; {
+		case isAtEnd:
+			joined.isTooFar = joined.isTooFar || isUseful
+			joined.unindexed = column{}
+			share = math.Inf(1)
+		case !e.to.profile().IsSearchable:
+			if isUseful {
+				joined.unindexed = e.to
+			}
 			share = math.Inf(1)
 		}
+		own := &best.keys[0]
+		own.unindexed = cmp.Or(own.unindexed, joined.unindexed)
+		own.isTooFar = own.isTooFar || joined.isTooFar
 		if share >= best.share {
-			best.keys[0].unindexed = cmp.Or(best.keys[0].unindexed, joined.unindexed)
 			continue
 		}
+		joined.unindexed, joined.isTooFar = own.unindexed, own.isTooFar
 		step := Step{Table: u.table.Name, Out: []string{e.from.described().Name}}
 		joined.path = append(Path{step}, joined.path...)
 		joined.path[1].In = e.to.described().Name
@@ -225,6 +261,12 @@ func ownKey(u *use, possible []test) choice {
 	if len(own.tests) == len(u.table.Key) {
 		return choice{keys: []key{own}, share: uniqueShare}
 	}
+	// Neither does a part of it, or a list of keys, so a boolean is not worth the old rows.
+	values := filter(possible, func(t test) bool { return !t.isBoolean() })
+	needsOldRows := func(t test) bool { return !slices.Contains(u.table.Key, t.index) }
+	if values != nil && !slices.ContainsFunc(values, needsOldRows) {
+		possible = values
+	}
 	// A row with an accent in such a text would match every key, whatever its other columns.
 	mayMatchAll := func(t test) bool {
 		return t.isSelective() && t.described().Type.Folding == row.FoldsCase
@@ -242,6 +284,9 @@ func ownKey(u *use, possible []test) choice {
 	share := 1.0
 	for _, t := range own.tests {
 		share *= t.share()
+	}
+	if values == nil {
+		share = flagShare * (1 + share)
 	}
 	return choice{keys: []key{own}, share: max(share, uniqueShare)}
 }

@@ -29,20 +29,13 @@ type item struct {
 
 // scope has the names that an expression can use.
 type scope struct {
-	outer        *scope
-	items        []item
-	commonTables []string
+	outer  *scope
+	items  []item
+	common *commonTable // the last that it defines
 	// aliases are those of the SELECT list, which SQLite lets a condition use.
 	aliases []string
 	// mergesColumns means that USING or NATURAL makes one column of two.
 	mergesColumns bool
-}
-
-func (s *scope) allCommonTables() (names []string) {
-	for ; s != nil; s = s.outer {
-		names = append(names, s.commonTables...)
-	}
-	return names
 }
 
 func (a *analyzer) isSameName(x, y string) bool {
@@ -87,6 +80,9 @@ func (a *analyzer) find(s *scope, qualifier row.Name, name string) (column, matc
 	a.spend(len(s.items))
 	if !isQualified && s.mergesColumns || a.isSpent() {
 		return column{}, unclear
+	}
+	if !isQualified {
+		a.spend(len(s.aliases) / 8)
 	}
 	var matches []column
 	mayHaveIt := !isQualified && a.containsName(s.aliases, name)

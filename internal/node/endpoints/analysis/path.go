@@ -61,5 +61,5 @@ func DecodePath(text string) (p Path, ok bool) {
 		p = append(p, s)
 	}
 	isNoJoin := func(s Step) bool { return len(s.Out) != 1 }
-	return p, len(p) <= maxJoins+1 && !slices.ContainsFunc(p[:len(p)-1], isNoJoin)
+	return p, len(p) <= MaxJoins+1 && !slices.ContainsFunc(p[:len(p)-1], isNoJoin)
 }

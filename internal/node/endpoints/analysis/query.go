@@ -43,6 +43,12 @@ type block struct {
 // SELECT count(*) does.
 func (b *block) mayInventRow() bool { return b.hasRollup || b.aggregates && b.groupBy == nil }
 
+// hasRollup reports whether a GROUP BY may have a group of all rows, as () is.
+func hasRollup(groupBy terms) bool {
+	isEmpty := func(t term) bool { return t.Is("(") && len(t.inner) == 0 }
+	return groupBy.contains("rollup", "cube", "grouping") || slices.ContainsFunc(groupBy, isEmpty)
+}
+
 // clauses are the parts of a SELECT, in their order.
 type clauses [clauseCount]terms
 
@@ -91,31 +97,6 @@ func (a *analyzer) innerQuery(ts terms, outer *scope, within *context) *block {
 		}
 	}
 	return only
-}
-
-// commonTables adds the names after WITH to a scope, and returns the query that follows them. A
-// common table gets no facts from its uses, and gives them none.
-func (a *analyzer) commonTables(ts terms, into *scope) terms {
-	isRecursive := ts.has(0, "recursive")
-	ts = ts.skip("recursive")
-	for {
-		head, body := ts.cut("as")
-		body = body.skip("not", "materialized")
-		if len(head) == 0 || len(body) == 0 || !body[:1].isSubquery() {
-			a.giveUp()
-			return nil
-		}
-		visible := into.allCommonTables()
-		into.commonTables = append(into.commonTables, head[0].Text)
-		if isRecursive {
-			visible = into.allCommonTables()
-		}
-		a.query(body[0].inner, &scope{commonTables: visible}, nil)
-		if !body.has(1, ",") {
-			return body[1:]
-		}
-		ts = body[2:]
-	}
 }
 
 // clausesOf cuts what follows SELECT into its clauses.
@@ -171,7 +152,7 @@ func (a *analyzer) block(c clauses, outer *scope, within *context) *block {
 		context:    &context{outer: within},
 		list:       list.split(","),
 		aggregates: c[havingClause] != nil,
-		hasRollup:  c[groupClause].contains("rollup", "cube", "grouping"),
+		hasRollup:  hasRollup(c[groupClause]),
 		picksRows:  c[limitClause] != nil || list.has(0, "on"),
 	}
 	if c[groupClause] != nil {
@@ -188,7 +169,9 @@ func (a *analyzer) block(c clauses, outer *scope, within *context) *block {
 	// The other clauses are evaluated for the rows that meet the conditions, or for an invented
 	// one.
 	results := &context{outer: b.context}
-	for _, element := range b.list { // An element t.* is left to [analyzer.expandStars].
+	for _, element := range b.list {
+		a.require(element, b.scope)
+		// An element t.* is left to [analyzer.expandStars].
 		if _, rest := element.dotted(); len(rest) != 2 || !rest.has(0, ".") || !rest.has(1, "*") {
 			a.scan(element, b, results)
 		}

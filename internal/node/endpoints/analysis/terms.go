@@ -35,7 +35,7 @@ func (a *analyzer) lex(sql string, engine row.Engine) terms {
 	}
 	tokens, err := sqltext.Lex(sql, sqltext.DialectOf(engine))
 	if err != nil || len(tokens) == 0 {
-		a.giveUp()
+		a.addGap(Gap{Construct: "text that the backend could not record, or that is not valid SQL"})
 	}
 	// Beside $1, a question mark is an operator of PostgreSQL. PHP has only question marks there.
 	isParam := func(t sqltext.Token) bool { return t.Kind == sqltext.Param }
@@ -45,8 +45,11 @@ func (a *analyzer) lex(sql string, engine row.Engine) terms {
 		t = a.normalize(t)
 		a.words[strings.ToLower(t.Text)] = true
 		if takesMarks && t.Is("?") {
-			a.marks++
-			t.Kind, t.Text = sqltext.Param, strconv.Itoa(a.marks)
+			t.Kind, t.Text = sqltext.Param, strconv.Itoa(a.params+1)
+		}
+		if t.Kind == sqltext.Param {
+			number, _ := strconv.Atoi(t.Text) // A name counts as none.
+			a.params = max(a.params, number)
 		}
 		last := len(open) - 1
 		switch {
@@ -83,7 +86,7 @@ func (a *analyzer) normalize(t sqltext.Token) sqltext.Token {
 	case t.Kind == sqltext.Param: // SQLite binds even $1 by its name, so the value is unknown.
 		t.Text = ""
 	case t.Is("@"), t.Is(":"), t.Is("#"), isExecutedComment(t):
-		a.giveUp() // It is a named parameter, a variable, or a comment of another syntax.
+		a.addGap(Gap{Construct: "a named parameter, variable or comment (:name, @name, # or /*!)"})
 	case a.dialect.Backticks && t.Raw[0] == '"': // The session's mode makes it a text or a name.
 		t.Kind = sqltext.Symbol
 	}

@@ -21,7 +21,7 @@ func (a *analyzer) write(ts terms) {
 	case isInsert && !statement.contains("conflict", "duplicate", "ignore", "select"):
 		// It returns only what the request has just stored.
 	case isInsert, assignments.contains("from"), target.contains("using"):
-		a.giveUp()
+		a.addGap(Gap{Construct: "RETURNING in an upsert, or in a write that reads other tables"})
 	default:
 		b := a.block(clauses{listClause: returning, fromClause: target, whereClause: where}, nil, nil)
 		a.scan(assignments, b, b.context)
