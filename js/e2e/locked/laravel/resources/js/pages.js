@@ -37,7 +37,7 @@ window.Livewire = {
   find: () => ({
     async $refresh() {
       const snapshot = JSON.stringify({ memo: { name: 'tasks' } })
-      const body = JSON.stringify({ components: [{ snapshot, snapshot: '{}', updates: {}, calls: [] }] })
+      const body = JSON.stringify({ components: [{ snapshot, updates: {}, calls: [] }] })
       const options = { method: 'POST', body, headers: { 'Content-Type': 'application/json', 'X-Livewire': '' } }
       for (const listener of hooks) listener({ options })
       const response = await fetch('/livewire/update', options)
