@@ -48,6 +48,7 @@ type life struct {
 	retryAt  time.Time // when to ask again after a refusal or a failed repair; zero if not planned
 	refusals int       // since the last answer
 	repairs  int       // requests for missing data since the last change that could be applied
+	awaited  int       // the answers that subscribes on this connection still lack
 	standby  bool      // the server has kept it after the last refusal, and says when to ask again
 }
 
@@ -120,6 +121,7 @@ func (s *life) frameLocked(now time.Time) []byte {
 	out.Type, out.SID = wire.TypeSubscribe, s.sid
 	out.Standby = out.Channel != "" && s.c.conn.standby
 	s.askedAt = now
+	s.awaited++
 	if s.phase != live {
 		s.phase = asked
 	}
@@ -129,12 +131,16 @@ func (s *life) frameLocked(now time.Time) []byte {
 // answeredLocked takes the server's answer, which makes the subscription live.
 func (s *life) answeredLocked(m *incoming) func() {
 	first := s.phase != live
+	s.awaited = max(0, s.awaited-1)
 	s.phase, s.retryAt, s.refusals = live, time.Time{}, 0
 	return s.source.subscribedLocked(m, first)
 }
 
 // refusedLocked takes the server's refusal. ended means that the server has ended the subscription.
 func (s *life) refusedLocked(e *wire.Error, ended bool) func() {
+	if !ended {
+		s.awaited = max(0, s.awaited-1)
+	}
 	if ended || s.phase != live || !s.source.outlivesRefusal() {
 		s.phase, s.behind, s.retryAt = refused, false, time.Time{}
 	}
@@ -180,6 +186,7 @@ func (s *life) lateLocked(now time.Time, interval time.Duration) bool {
 func (s *life) disconnectedLocked() {
 	s.phase, s.behind, s.retryAt, s.refusals = idle, false, time.Time{}, 0
 	s.repairs = 0
+	s.awaited = 0
 }
 
 func (s *life) liveLocked() bool { return s.phase == live && !s.behind }
@@ -205,7 +212,9 @@ func (s *life) endLocked() {
 		return
 	}
 	s.source.closeLocked()
-	if s.phase == asked || s.phase == live || s.phase == refused && s.standby {
+	// A subscribe that has crossed a refusal may have begun the subscription again.
+	mayBeKept := s.standby || s.awaited > 0
+	if s.phase == asked || s.phase == live || s.phase == refused && mayBeKept {
 		s.c.conn.queue.push(ready(encode(outgoing{Type: wire.TypeUnsubscribe, SID: s.sid})))
 	}
 	s.phase, s.behind = closed, false

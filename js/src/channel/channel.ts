@@ -133,6 +133,7 @@ export function createSharedChannel(name: string, context: ChannelContext) {
   let listening = 0
   let sid: string | undefined // undefined with a level: refused
   let standby: string | undefined // the sid of a refused subscription that the server keeps
+  let unanswered = 0 // requests with the sid
   let live = false
   let initial: { readonly data: unknown } | undefined
 
@@ -221,6 +222,7 @@ export function createSharedChannel(name: string, context: ChannelContext) {
   /** There is no subscription, or it begins anew. */
   function end(): void {
     sid = standby = undefined
+    unanswered = 0
     live = false
     asked = []
     list._reset()
@@ -230,6 +232,7 @@ export function createSharedChannel(name: string, context: ChannelContext) {
   function subscribe(resync = false, what: number = BEAT): void {
     if (!sid) return
     asked.push(what)
+    unanswered++
     const frame = { type: 'subscribe', sid, channel: name, ...(connection.welcome?.standby && { standby: true as const }) } as const
     // The move of a live subscription says nothing about the roster: the server would not hear it.
     const presence = what > 0 || (what && live) ? undefined : roster._ask(hold._level as Mode, resync)
@@ -358,6 +361,8 @@ export function createSharedChannel(name: string, context: ChannelContext) {
   /** `frame` is the server's rejection, or its notice that the subscription has ended. */
   function refused(error: TidewireError, frame: { readonly sid?: string; readonly standby?: boolean }): void {
     if (!live) {
+      // A heartbeat that is on its way would begin the subscription again, and block the next sid.
+      if (sid && unanswered > 0 && !frame.standby) queue._control({ type: 'unsubscribe', sid })
       end()
       if (frame.standby) standby = frame.sid
       hold._refused(error)
@@ -428,6 +433,7 @@ export function createSharedChannel(name: string, context: ChannelContext) {
           // A heartbeat that was on its way has begun the subscription again.
           if (frame.sid === standby) hold._again()
           if (frame.sid !== sid) return
+          unanswered = Math.max(0, unanswered - 1)
           live = true
           if ('data' in frame) initial = { data: context.freeze(frame.data) }
           show()
@@ -443,6 +449,7 @@ export function createSharedChannel(name: string, context: ChannelContext) {
           const error = new TidewireError(frame.code, frame)
           if (frame.re === 'presence' || frame.re === 'state') roster._refused(error)
           if (frame.re === 'subscribe' && frame.sid === (sid ?? standby)) {
+            unanswered = Math.max(0, unanswered - 1)
             // A heartbeat reads again what the list lacks.
             if (standby || (asked.shift() as number) <= 0) refused(error, frame)
           }

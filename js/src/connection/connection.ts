@@ -334,7 +334,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
   /** The server refused the token, or withdrew it. */
   function unauthenticated(error: TidewireError): void {
     // Once in a row of failures.
-    if (!backoff._failures) warn('the token is refused', error)
+    if (!backoff._failures) warn(grantToken === undefined ? 'the connection is refused' : 'the token is refused', error)
     if (tokens._refused(grantToken)) drop(1000, error)
     else stop('signed-out', error)
   }

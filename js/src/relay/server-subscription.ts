@@ -103,6 +103,10 @@ export class ServerSubscription {
     return this.#spare
   }
 
+  get hasPendingRequest(): boolean {
+    return this.#pending.length > 0
+  }
+
   /** Sends `subscribe` with the current options. */
   request(purpose: Purpose, { since, have, resync }: RequestOptions = {}): void {
     this.#pending.push(purpose)

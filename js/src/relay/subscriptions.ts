@@ -185,7 +185,10 @@ export class Subscriptions {
 
   /** Tells all pages that the server has rejected or ended their subscription. */
   #endForAllPages(subscription: Subscription, frame: Refusal | UnsubscribedFrame): void {
-    this.#remove(subscription)
+    if (frame.type !== 'unsubscribed') subscription.server.takePendingRequest()
+    // A request that is on its way would begin the subscription again, and block the next sid.
+    if (subscription.server.hasPendingRequest && !frame.standby) this.#unsubscribeAtServer(subscription)
+    else this.#remove(subscription)
     subscription.server.restartSubscribers(frame)
     if (!frame.standby) return
     const waiting = [...subscription.server.subscribers.values()].filter(({ standby }) => standby)

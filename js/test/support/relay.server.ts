@@ -37,6 +37,8 @@ export class ManyServer {
   readonly #delay: () => number
   /** How long a grant lasts. */
   expiresInMs: number | undefined
+  /** A channel whose guard never answers. */
+  ignored: string | undefined
   /** More subscriptions are refused. */
   limit = 1000
   /** A longer snapshot is sent in parts of this many characters. */
@@ -197,7 +199,7 @@ export class ManyServer {
       case 'subscribe':
         if (query) this.#follow(connection, frame)
         else if (frame['ticket']) this.#wait(connection, sid, frame['ticket'] as string)
-        else this.#subscribe(connection, frame)
+        else if (channel !== this.ignored) this.#subscribe(connection, frame)
         return
       case 'reach': {
         const tables = [...new Set(connection.queries.values())].map((name) => this.#table(name))
