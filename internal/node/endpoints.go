@@ -20,6 +20,9 @@ func (n *Node) ticketRoute() rest.Route {
 	return rest.ForBackends(http.MethodPost, endpoints.TicketsPath, serve)
 }
 
+// isTicket reports whether the node can read a ticket. Without a database, it can read none.
+func (n *Node) isTicket(ticket string) bool { return n.endpoints != nil && n.endpoints.CanRead(ticket) }
+
 // reportEndpoints adds the metrics and the findings of live endpoints.
 func (n *Node) reportEndpoints() {
 	if n.endpoints != nil {

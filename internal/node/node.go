@@ -330,7 +330,7 @@ func (n *Node) initClients() {
 	})
 	n.acceptor = accept.New(accept.Config{
 		Door: n.door, Sessions: ofSessions, Documents: n.documents, Admin: n.admin, Problems: n.problems, Logger: n.log,
-		Accepts: n.accepts, Connections: o.Limits.Connections, Connects: n.stats.connects,
+		IsTicket: n.isTicket, Accepts: n.accepts, Connections: o.Limits.Connections, Connects: n.stats.connects,
 		Draining: n.draining.Load, DrainWindow: o.DrainWindow, WriteTimeout: o.WriteTimeout,
 	})
 }

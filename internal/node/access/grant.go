@@ -29,6 +29,10 @@ type Grant struct {
 // IsBackend reports whether a connection is a backend's, with or without a user's permissions.
 func (g *Grant) IsBackend() bool { return g != nil && (g.ByBackend || Trusted(g.Actor)) }
 
+// OnlyTickets is the grant of a socket that has presented a ticket in place of a credential. It
+// may subscribe to tickets, and do nothing else.
+var OnlyTickets = &Grant{}
+
 // Expired reports whether the grant must be decided again. No grant never expires.
 func (g *Grant) Expired(now time.Time) bool {
 	return g != nil && !g.ExpiresAt.IsZero() && !now.Before(g.ExpiresAt)

@@ -196,6 +196,10 @@ func (s *Session) command(c wire.Command) error {
 	if s.Traits().Greets && !s.known() && c.Type != wire.TypeHello {
 		return wire.Errorf(wire.CodeProtocolVersion, "the first message must be hello")
 	}
+	if s.grant() == access.OnlyTickets && !concernsTickets(c) {
+		const cause = "a connection that has presented a ticket can only subscribe to tickets"
+		return wire.Errorf(wire.CodeTopicForbidden, cause)
+	}
 	switch c.Type {
 	case wire.TypeHello:
 		return s.hello(c)
@@ -234,6 +238,14 @@ func (s *Session) command(c wire.Command) error {
 		}
 		return s.server.Sources[of].Do(s, p.sub, c)
 	})
+}
+
+// concernsTickets reports whether a command is one that a page needs to wait for its tickets.
+func concernsTickets(c wire.Command) bool {
+	if c.Type == wire.TypeSubscribe {
+		return c.Ticket != "" && c.Channel == "" && c.Query == ""
+	}
+	return c.Type == wire.TypeHello || c.Type == wire.TypeUnsubscribe
 }
 
 // lane is the lane for what has one of its own, in protocols whose clients do not rely on a common
@@ -328,20 +340,24 @@ func (s *Session) welcome(first bool) {
 		Build:       sv.Build,
 		HeartbeatMs: sv.HeartbeatInterval.Milliseconds(),
 		Limits:      sv.Limits,
-		Identity:    s.fingerprint(),
-		Cookies:     sv.Cookies,
-		Claims:      s.claimsDigest(),
-		Ordered:     true,
-		Spare:       true,
-		Standby:     sv.Standby,
-		Streams:     sv.Streams,
 		Tickets:     sv.Tickets,
-		Lookup:      sv.canLookUp(),
 	}
+	w.Session, _ = s.Identity()
+	if s.grant() == access.OnlyTickets { // The rest would name claims and mutations.
+		s.say(w)
+		return
+	}
+	w.Identity = s.fingerprint()
+	w.Cookies = sv.Cookies
+	w.Claims = s.claimsDigest()
+	w.Ordered = true
+	w.Spare = true
+	w.Standby = sv.Standby
+	w.Streams = sv.Streams
+	w.Lookup = sv.canLookUp()
 	if first && sv.Writes != nil {
 		w.Conflicts = sv.Writes.ComparedWrites(s.Actor())
 	}
-	w.Session, _ = s.Identity()
 	if g := s.grant(); g != nil {
 		w.Actor = g.Actor.ID
 		w.ExpiresInMs = expiresIn(g)

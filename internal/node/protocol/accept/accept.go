@@ -35,6 +35,8 @@ type Config struct {
 	Admin     *admin.API
 	Problems  *rest.Problems
 	Logger    *slog.Logger
+	// IsTicket reports whether the node can read a ticket of a live endpoint.
+	IsTicket func(ticket string) bool
 
 	// Accepts paces new connections, and Connections bounds the open ones.
 	Accepts     *budget.Accepts
@@ -63,6 +65,9 @@ func (a *Acceptor) Shed() uint64 { return a.shed.Load() }
 // place, and last who it is. The place is asked for again by the upgrade, since authentication may
 // take long. The grant is nil if everyone is anonymous.
 func (a *Acceptor) Admit(r *http.Request, arrival *clients.Arrival) (*access.Grant, error) {
+	if err := a.Door.Origin(r); err != nil {
+		return nil, err
+	}
 	if err := a.admitStranger(r); err != nil {
 		return nil, err
 	}
@@ -108,11 +113,21 @@ func (a *Acceptor) Opened(r *http.Request, s *session.Session, grant *access.Gra
 	}
 }
 
+// admitTicket is Admit for a socket that presents a ticket in place of a credential. The origin
+// does not matter, because neither cookies nor a token are read.
+func (a *Acceptor) admitTicket(r *http.Request, ticket string) (*access.Grant, error) {
+	if err := a.admitStranger(r); err != nil {
+		return nil, err
+	}
+	if !a.IsTicket(ticket) {
+		const cause = "the ticket is unreadable; all nodes need the backend key that has issued it"
+		return nil, wire.Errorf(wire.CodeSocketUnauthenticated, cause)
+	}
+	return access.OnlyTickets, nil
+}
+
 // admitStranger is the part of Admit that needs no credential.
 func (a *Acceptor) admitStranger(r *http.Request) error {
-	if err := a.Door.Origin(r); err != nil {
-		return err
-	}
 	if a.Draining() {
 		return wire.Draining()
 	}

@@ -3,6 +3,7 @@ package accept
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -58,7 +59,13 @@ func (a *Acceptor) serveSocket(f hub.Form, subprotocol string) http.HandlerFunc 
 // decision, and lists an overload among the rejections.
 func (a *Acceptor) AdmitSession(r *http.Request, arrival *clients.Arrival) (*access.Grant, error) {
 	began := time.Now()
-	grant, err := a.Admit(r, arrival)
+	var grant *access.Grant
+	var err error
+	if ticket, isPresented := ticketOf(r); isPresented {
+		grant, err = a.admitTicket(r, ticket)
+	} else {
+		grant, err = a.Admit(r, arrival)
+	}
 	if err != nil {
 		a.Connects.Since("rejected", began)
 		a.recordOverload(r, err)
@@ -70,7 +77,7 @@ func (a *Acceptor) AdmitSession(r *http.Request, arrival *clients.Arrival) (*acc
 
 // CheckSubprotocol rejects a handshake that does not offer a subprotocol, unless that is empty.
 func CheckSubprotocol(r *http.Request, subprotocol string) error {
-	if subprotocol != "" && !offers(r, subprotocol) {
+	if subprotocol != "" && !slices.Contains(subprotocols(r), subprotocol) {
 		return wire.Errorf(wire.CodeProtocolVersion, "the client does not offer the subprotocol %s", subprotocol)
 	}
 	return nil
@@ -103,14 +110,25 @@ func (a *Acceptor) refuseHandshake(w http.ResponseWriter, err error) {
 	}
 }
 
-// offers reports whether the client offers a subprotocol.
-func offers(r *http.Request, protocol string) bool {
-	for _, v := range r.Header.Values("Sec-WebSocket-Protocol") {
-		for p := range strings.SplitSeq(v, ",") {
-			if strings.TrimSpace(p) == protocol {
-				return true
-			}
+// ticketPrefix begins the subprotocol with which a page presents a ticket.
+const ticketPrefix = "tidewire.ticket."
+
+// ticketOf returns the ticket that a handshake presents.
+func ticketOf(r *http.Request) (ticket string, ok bool) {
+	for _, offered := range subprotocols(r) {
+		if ticket, ok := strings.CutPrefix(offered, ticketPrefix); ok {
+			return ticket, true
 		}
 	}
-	return false
+	return "", false
+}
+
+// subprotocols returns those that the client offers.
+func subprotocols(r *http.Request) (offered []string) {
+	for _, v := range r.Header.Values("Sec-WebSocket-Protocol") {
+		for p := range strings.SplitSeq(v, ",") {
+			offered = append(offered, strings.TrimSpace(p))
+		}
+	}
+	return offered
 }
