@@ -52,6 +52,7 @@ const modules = {
     'bus/index': 'src/bus/index.ts',
     'devtools/index': 'src/devtools/index.ts',
     'endpoints/index': 'src/endpoints/index.ts',
+    'endpoints/react-server': 'src/endpoints/react-server.ts',
     'refetch/index': 'src/refetch/index.ts',
     'laravel/index': 'src/integrations/laravel/index.ts',
     'laravel/echo': 'src/integrations/laravel/echo.ts',

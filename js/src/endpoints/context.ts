@@ -1,17 +1,19 @@
 /// <reference types="node" />
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Recording } from './recording.js'
+import type { Recorder, Recording } from './recording.js'
 
 /** An `AsyncLocalStorage`. It is declared here, so that applications need no types of Node. */
 interface Storage {
-  getStore(): Recording | undefined
-  run<T>(recording: Recording | undefined, run: () => T): T
+  getStore(): Recorder | undefined
+  run<T>(recorder: Recorder | undefined, run: () => T): T
 }
 
 /** What all code in a process that uses one Tidewire server shares. */
 export interface Context {
-  /** The recording of the request that is running, if that is a live one. */
+  /** The recorder of the request that is running, if that is a GET request. */
   readonly storage: Storage
+  /** For each copy of React on the server, a function that returns the recording of its render. */
+  readonly renders: Map<unknown, () => Recording | undefined>
   /** The result of `trace` for each pool and connection that it has seen. */
   readonly traced: WeakMap<object, object>
   /** The causes that have been logged. */
@@ -28,12 +30,27 @@ export function contextOf(url: string): Context {
   const shared = globalThis as Record<symbol, Context | undefined>
   const key = Symbol.for(`tidewire endpoints ${url}`)
   shared[key] ??= {
-    storage: new AsyncLocalStorage<Recording | undefined>(),
+    storage: new AsyncLocalStorage<Recorder | undefined>(),
+    renders: new Map(),
     traced: new WeakMap(),
     warned: new Set(),
     pausedUntil: 0,
   }
   return shared[key]
+}
+
+/** Returns the recording of the server components' render that is running, if one is. */
+export function renderOf({ renders }: Context): Recording | undefined {
+  for (const read of renders.values()) {
+    const recording = read()
+    if (recording) return recording
+  }
+  return undefined
+}
+
+/** Returns all that get a statement which runs now: the request's recorder, and the render's. */
+export function recordersOf(context: Context): Recorder[] {
+  return [context.storage.getStore(), renderOf(context)].filter((recorder) => recorder !== undefined)
 }
 
 export function warnOnce({ warned }: Context, cause: string, message: string): void {

@@ -1,5 +1,12 @@
 /** The header with which a page asks for a ticket. */
 export const LIVE = 'tidewire-live'
+/**
+ * With this value in that header, the page lets a stream pass. The response then has it in place of
+ * a ticket, and the page asks again.
+ */
+export const STREAM = 'stream'
+/** A body that is not complete within this time of its start counts as a stream. */
+export const HOLD_MS = 50
 
 /** The headers of a response, of either kind. */
 export interface ResponseHeaders {

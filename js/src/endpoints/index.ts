@@ -1,5 +1,5 @@
 /** The backend's side of live endpoints: tells Tidewire which statements a request has run. */
-import { contextOf } from './context.js'
+import { contextOf, recordersOf } from './context.js'
 import { serveFetch } from './fetch.js'
 import { type IncomingRequest, type OutgoingResponse, serveNode } from './node.js'
 import { Registrar } from './registrar.js'
@@ -30,13 +30,20 @@ export interface LiveEndpoints {
   <Incoming extends Request = Request, Rest extends unknown[] = []>(
     handler: (request: Incoming, ...rest: Rest) => Response | Promise<Response>,
   ): (request: Incoming, ...rest: Rest) => Promise<Response>
-  /** Wraps a handler of `node:http` in the same way. */
+  /** Wraps a handler of `node:http` in the same way, such as one of Next.js's Pages Router. */
+  <Incoming extends IncomingRequest, Outgoing extends OutgoingResponse, Result>(
+    handler: (request: Incoming, response: Outgoing) => Result,
+  ): (request: Incoming, response: Outgoing) => Result
+  /** Is the same, and infers the types of a handler of `node:http` that declares none. */
   node<Incoming extends IncomingRequest, Outgoing extends OutgoingResponse, Result>(
     handler: (request: Incoming, response: Outgoing) => Result,
   ): (request: Incoming, response: Outgoing) => Result
   /** Does the same for all later routes of Express. Mount it before the session's middleware. */
   middleware(request: IncomingRequest, response: OutgoingResponse, next: () => void): void
-  /** Records what a pool or connection of pg, postgres.js or mysql2 runs. Use the result. */
+  /**
+   * Records what a pool or connection of pg, postgres.js or mysql2 runs. Use the result. Pass a
+   * Prisma client too, so that it does not merge the reads of different requests.
+   */
   trace<Driver extends object>(driver: Driver): Driver
   /** Records a statement of another driver. Outside a live request, it does nothing. */
   record(sql: string, params?: readonly unknown[]): void
@@ -52,28 +59,25 @@ export function liveEndpoints({ url = '', key = '', timeoutMs = 250 }: LiveEndpo
   const registrar = new Registrar(context, { url, key, timeoutMs })
   const tracer = new Tracer(context)
 
-  const wrap =
-    <Incoming extends Request, Rest extends unknown[]>(
-      handler: (request: Incoming, ...rest: Rest) => Response | Promise<Response>,
-    ) =>
-    (request: Incoming, ...rest: Rest) =>
-      serveFetch(registrar, request, () => handler(request, ...rest))
+  function wrap(handler: (request: never, ...rest: never[]) => unknown) {
+    return (request: Request | IncomingRequest, ...rest: unknown[]) => {
+      const respond = () => handler(request as never, ...(rest as never[]))
+      // A framework's requests may be of another class than the global one.
+      const isFetch = typeof request.headers.has === 'function'
+      if (isFetch) return serveFetch(registrar, request as Request, respond as () => Promise<Response>)
+      return serveNode(registrar, request as IncomingRequest, rest[0] as OutgoingResponse, respond)
+    }
+  }
 
   const members: Pick<LiveEndpoints, keyof LiveEndpoints> = {
     node: (handler) => (request, response) => serveNode(registrar, request, response, () => handler(request, response)),
     middleware: (request, response, next) => serveNode(registrar, request, response, next),
     trace: (driver) => tracer.trace(driver),
     record: (sql, params) => tracer.record([sql, params]),
-    track: (read) =>
-      registrar.recordApart(async (recording) => {
-        try {
-          const value = await read()
-          return { value, ticket: await registrar.ticketOf(recording) }
-        } finally {
-          recording.close()
-        }
-      }),
-    discard: () => context.storage.getStore()?.discard(),
+    track: (read) => registrar.track(read),
+    discard() {
+      for (const recorder of recordersOf(context)) recorder.discard()
+    },
   }
-  return Object.assign(wrap, members)
+  return Object.assign(wrap, members) as LiveEndpoints
 }

@@ -1,4 +1,4 @@
-import { isEventStream, LIVE, markLive, markPlain, type ResponseHeaders } from './headers.js'
+import { HOLD_MS, isEventStream, LIVE, markLive, markPlain, type ResponseHeaders, STREAM } from './headers.js'
 import { intercept } from './intercept.js'
 import type { Recording } from './recording.js'
 import { getsTicket, type Registrar } from './registrar.js'
@@ -8,6 +8,7 @@ type HeaderValue = number | string | readonly string[]
 /** The parts of Node's `IncomingMessage` that the wrapper uses. */
 export interface IncomingRequest {
   readonly method?: string | undefined
+  readonly url?: string | undefined
   readonly headers: Readonly<Record<string, unknown>>
 }
 
@@ -30,15 +31,17 @@ export function serveNode<T>(
 ): T {
   if (request.method !== 'GET') return respond()
   if (request.headers[LIVE] === undefined) {
-    intercept(response, 'writeHead', (writeHead, args) => {
-      applyHead(response, args)
-      if (getsTicket(response.statusCode)) markPlain(headersOf(response))
-      return writeHead(response.statusCode)
+    return registrar.witness((witness) => {
+      intercept(response, 'writeHead', (writeHead, args) => {
+        applyHead(response, args)
+        if (witness.hasSeen && getsTicket(response.statusCode)) markPlain(headersOf(response))
+        return writeHead(response.statusCode)
+      })
+      return respond()
     })
-    return respond()
   }
   return registrar.record((recording) => {
-    new HeldResponse(response, registrar, recording).install()
+    new HeldResponse(request, response, registrar, recording).install()
     return respond()
   })
 }
@@ -48,19 +51,23 @@ export function serveNode<T>(
  *
  *   open     → holding  the handler begins to write a response that gets a ticket
  *   open     → passing  it begins to write any other response
+ *   holding  → passing  it has not called `end` in time, and the page lets a stream pass
  *   holding  → ended    it calls `end`
  *   ended    → passing  the ticket has arrived, and the held calls are made
  *
  * To the handler, the response looks as if it had been sent.
  */
 class HeldResponse {
+  readonly #request: IncomingRequest
   readonly #response: OutgoingResponse
   readonly #registrar: Registrar
   readonly #recording: Recording
   readonly #held: (() => unknown)[] = []
   #state: 'open' | 'holding' | 'ended' | 'passing' = 'open'
+  #streamTimer: ReturnType<typeof setTimeout> | undefined
 
-  constructor(response: OutgoingResponse, registrar: Registrar, recording: Recording) {
+  constructor(request: IncomingRequest, response: OutgoingResponse, registrar: Registrar, recording: Recording) {
+    this.#request = request
     this.#response = response
     this.#registrar = registrar
     this.#recording = recording
@@ -99,21 +106,38 @@ class HeldResponse {
       this.#state = waits ? 'holding' : 'passing'
       if (waits) this.#pretend('headersSent')
       else this.#recording.close()
+      if (waits && this.#request.headers[LIVE] === STREAM) this.#streamTimer = setTimeout(() => this.#stream(), HOLD_MS)
     }
     return this.#state !== 'passing'
   }
 
+  #stream(): void {
+    this.#recording.close()
+    try {
+      this.#pass(STREAM)
+    } catch (error) {
+      this.#response.destroy(error as Error)
+    }
+  }
+
   async #release(): Promise<void> {
+    clearTimeout(this.#streamTimer)
     const response = this.#response
     const { statusCode } = response
     const headers = response.getHeaders()
     this.#state = 'ended'
     this.#pretend('writableEnded')
-    const ticket = await this.#registrar.ticketOfResponse(this.#recording, statusCode)
+    const ticket = await this.#registrar.ticketOfResponse(this.#recording, statusCode, routeOf(this.#request))
 
     // Node would have rejected a second response, which a handler may have begun meanwhile.
     response.statusCode = statusCode
     for (const [name, value] of Object.entries(headers)) response.setHeader(name, value ?? '')
+    this.#pass(ticket)
+  }
+
+  /** Makes the held calls, and holds no further ones. */
+  #pass(ticket: string | null): void {
+    const response = this.#response
     markLive(headersOf(response), ticket)
     this.#state = 'passing'
     Reflect.deleteProperty(response, 'headersSent')
@@ -124,6 +148,13 @@ class HeldResponse {
   #pretend(property: 'headersSent' | 'writableEnded'): void {
     Object.defineProperty(this.#response, property, { value: true, configurable: true })
   }
+}
+
+/** Returns the template of Express's route, or else the request's path. */
+function routeOf(request: IncomingRequest): string {
+  const { baseUrl = '', route, originalUrl = request.url } = Object(request)
+  const isTemplate = typeof route?.path === 'string' && !route.path.includes('*')
+  return isTemplate ? `${baseUrl}${route.path}` : String(originalUrl ?? '').replace(/\?.*/s, '')
 }
 
 /** Sets what the arguments of `writeHead` say, whose headers would replace the wrapper's. */

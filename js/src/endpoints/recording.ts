@@ -1,5 +1,23 @@
-/** A statement's text and parameters, as a driver has them. */
-export type Statement = readonly [sql: unknown, params?: unknown]
+/** A statement's text and parameters as a driver has them, and on MySQL the name of its database. */
+export type Statement = readonly [sql: unknown, params?: unknown, database?: string | undefined]
+
+/** Gets the statements of a request. */
+export interface Recorder {
+  /** Whether they are for a ticket. */
+  readonly isLive: boolean
+  add(statement: Statement): void
+  /** Adds a statement that is known only at the end. `read` returns nothing if it never ran. */
+  defer(read: () => Statement | undefined): void
+  discard(): void
+}
+
+/** What a request has run. */
+export interface Recorded {
+  /** The JSON of each statement. */
+  readonly statements: readonly string[]
+  readonly databases: readonly string[]
+  readonly beganAt: number
+}
 
 /** The server takes a body of 1 MiB. The rest is for the members around the statements. */
 const MAX_BYTES = 1_000_000
@@ -12,21 +30,39 @@ const UNKNOWN = '{"sql":"","params":[]}'
 
 const encoder = new TextEncoder()
 
+/** Notes only whether a request that has asked for no ticket has run any statement. */
+export class Witness implements Recorder {
+  readonly isLive = false
+  hasSeen = false
+
+  add(): void {
+    this.hasSeen = true
+  }
+
+  defer(): void {
+    this.hasSeen = true
+  }
+
+  discard(): void {}
+}
+
 /**
  * The statements of one request, without duplicates and within the size that the server takes.
  * Copies of this module in other bundles call its methods, so those stay compatible.
  */
-export class Recording {
-  readonly beganAt = performance.now()
+export class Recording implements Recorder {
+  readonly isLive = true
+  readonly #beganAt = performance.now()
   #state: 'open' | 'discarded' | 'closed' = 'open'
   /** A recording that encloses this one depends on the same statements. */
-  #outer: Recording | undefined
+  #outer: Recorder | undefined
   /** The JSON of each statement. */
   readonly #statements = new Set<string>()
+  readonly #databases = new Set<string>()
   readonly #deferred: (() => Statement | undefined)[] = []
   #bytes = 0
 
-  constructor(outer: Recording | undefined) {
+  constructor(outer: Recorder | undefined) {
     this.#outer = outer
   }
 
@@ -35,7 +71,6 @@ export class Recording {
     if (this.#state === 'open') this.#store(statement)
   }
 
-  /** Adds a statement that is known only at the end. `read` returns nothing if it never ran. */
   defer(read: () => Statement | undefined): void {
     this.#outer?.defer(read)
     if (this.#state !== 'open') return
@@ -48,23 +83,31 @@ export class Recording {
     if (this.#state === 'open') this.#state = 'discarded'
   }
 
-  /**
-   * Returns the JSON of each statement, and forgets them: a database connection that the request
-   * has opened keeps the request's context for its whole life.
-   */
-  close(): string[] | 'discarded' {
-    for (const read of this.#deferred.splice(0)) {
+  /** Returns what has run so far. */
+  read(): Recorded | 'discarded' {
+    if (this.#state === 'discarded') return 'discarded'
+    for (const read of this.#deferred) {
       const statement = read()
       if (statement) this.#store(statement)
     }
-    const result = this.#state === 'discarded' ? 'discarded' : [...this.#statements]
+    return { statements: [...this.#statements], databases: [...this.#databases], beganAt: this.#beganAt }
+  }
+
+  /**
+   * Returns what has run, and forgets it: a database connection that the request has opened keeps
+   * the request's context for its whole life.
+   */
+  close(): Recorded | 'discarded' {
+    const result = this.read()
     this.#state = 'closed'
     this.#outer = undefined
+    this.#deferred.length = 0
     this.#statements.clear()
     return result
   }
 
-  #store([sql, values]: Statement): void {
+  #store([sql, values, database]: Statement): void {
+    if (database) this.#databases.add(database)
     const params = values ?? []
     const isReadable = typeof sql === 'string' && Array.isArray(params)
     const json = isReadable ? JSON.stringify({ sql, params: params.map(toParam) }) : UNKNOWN

@@ -1,11 +1,12 @@
 import { setImmediate } from 'node:timers/promises'
 import { attempt, type Endpoint, objectOf, type Reply } from '../server/request.js'
-import { type Context, warnOnce } from './context.js'
-import { Recording } from './recording.js'
+import { type Context, renderOf, warnOnce } from './context.js'
+import { type Recorded, Recording, Witness } from './recording.js'
 
 /** This ticket makes the page ask again after a while. */
 const NO_TICKET = 'none'
 const PAUSE_MS = 5000
+const MAX_ROUTE = 300
 
 /** Records requests, and exchanges their statements for tickets. */
 export class Registrar {
@@ -24,6 +25,14 @@ export class Registrar {
     return storage.run(recording, () => run(recording))
   }
 
+  /** Does the same for a request that has asked for no ticket. */
+  witness<T>(run: (witness: Witness) => T): T {
+    const { storage } = this.#context
+    const witness = new Witness()
+    // An internal request belongs to the live one that makes it.
+    return storage.getStore()?.isLive ? run(witness) : storage.run(witness, () => run(witness))
+  }
+
   /**
    * Is `record` in a task of its own. Prisma merges the `findUnique` calls of one tick, and runs
    * them for the first caller. Requests share a tick when they have all waited for a module to
@@ -34,23 +43,46 @@ export class Registrar {
     return this.record(run)
   }
 
+  /**
+   * Runs a function, and returns a ticket with its value. In a server component, the ticket is for
+   * all that the render has read so far, since React's `cache` may have run a read for a layout.
+   */
+  track<T>(read: () => T | PromiseLike<T>): Promise<{ readonly value: T; readonly ticket: string | null }> {
+    const render = renderOf(this.#context)
+    return this.recordApart(async (recording) => {
+      try {
+        const value = await read()
+        const own = recording.close()
+        const all = own === 'discarded' ? own : render?.read()
+        const ticket = await this.#ticketOf(all && all !== 'discarded' ? all : own, `track(${read.name})`)
+        return { value, ticket }
+      } catch (error) {
+        // The function may have read rows that it then found to be forbidden.
+        render?.discard()
+        throw error
+      } finally {
+        recording.close()
+      }
+    })
+  }
+
   /** Ends a recording, and returns the ticket for a response that gets one. It never rejects. */
-  ticketOfResponse(recording: Recording, status: number): Promise<string | null> {
+  ticketOfResponse(recording: Recording, status: number, route: string): Promise<string | null> {
     // A batch with status 207 has a rejected part.
     if (status === 207) recording.discard()
-    return this.ticketOf(recording).catch(() => NO_TICKET)
+    return this.#ticketOf(recording.close(), route).catch(() => NO_TICKET)
   }
 
   /**
-   * Ends a recording, and returns its ticket, or null if no statement has run. It rejects only with
-   * what a framework throws from `fetch` to say that a page cannot be rendered ahead of time.
+   * Returns a ticket, or null if no statement has run. It rejects only with what a framework throws
+   * from `fetch` to say that a page cannot be rendered ahead of time.
    */
-  async ticketOf(recording: Recording): Promise<string | null> {
-    const statements = recording.close()
-    if (statements === 'discarded') return NO_TICKET
-    if (!statements.length) {
+  async #ticketOf(recorded: Recorded | 'discarded', route: string): Promise<string | null> {
+    if (recorded === 'discarded') return NO_TICKET
+    if (!recorded.statements.length) {
       const fix = 'pass its pool to live.trace, or call live.record; Prisma needs version 7 or engineType = "client"'
-      warnOnce(this.#context, 'no statement', `a live request has run no statement, so it will not refetch: ${fix}`)
+      const message = `a live request to ${route.slice(0, MAX_ROUTE)} has run no statement, so it gets no ticket: ${fix}`
+      warnOnce(this.#context, 'no statement', message)
       return null
     }
     if (!this.#server.key) {
@@ -58,15 +90,20 @@ export class Registrar {
       warnOnce(this.#context, 'no key', message)
       return NO_TICKET
     }
-    return performance.now() < this.#context.pausedUntil ? NO_TICKET : this.#register(statements, recording.beganAt)
+    return performance.now() < this.#context.pausedUntil ? NO_TICKET : this.#register(recorded, route)
   }
 
-  async #register(statements: string[], beganAt: number): Promise<string> {
+  async #register({ statements, databases, beganAt }: Recorded, route: string): Promise<string> {
     const { timeoutMs } = this.#server
     // The server subtracts the age from its own clock, which it reads at most a timeout from now.
     const deadline = performance.now() + timeoutMs
     const body = `{"age_ms":${Math.ceil(deadline - beganAt)},"statements":[${statements.join(',')}]}`
-    const outcome = await attempt(this.#server, { method: 'POST', path: 'tickets', body }, (reply) => this.#read(reply))
+    const headers = {
+      'tidewire-route': encodeURIComponent(route.slice(0, MAX_ROUTE)),
+      ...(databases.length > 0 && { 'tidewire-database': databases.map(encodeURIComponent).join() }),
+    }
+    const call = { method: 'POST', path: 'tickets', headers, body } as const
+    const outcome = await attempt(this.#server, call, (reply) => this.#read(reply))
     // A busy process can see a late response before the timeout. Its ticket could miss a change.
     if (outcome.kind === 'done') return performance.now() <= deadline ? outcome.value : NO_TICKET
     const { code, message } = outcome.error

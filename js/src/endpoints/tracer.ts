@@ -3,8 +3,10 @@
 // A statement belongs to the request in whose asynchronous context it runs. A promise keeps that
 // context, but a driver calls a callback in the context of whichever request has opened or released
 // the connection. So each callback is bound to the context of its caller.
-import type { Context } from './context.js'
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { type Context, recordersOf } from './context.js'
 import { type Call, intercept } from './intercept.js'
+import { keepApart, type PrismaClient } from './prisma.js'
 import { ANY_VALUE, type Statement } from './recording.js'
 
 /** An object of a driver. Its members say which driver that is. */
@@ -17,7 +19,7 @@ export class Tracer {
     this.#context = context
   }
 
-  /** Traces a pool or a connection, unless that has been done. Returns the object to use. */
+  /** Traces a pool, a connection or a Prisma client, unless that has been done. Returns the object to use. */
   trace<T extends object>(driver: T): T {
     const { traced } = this.#context
     const result = traced.get(driver) ?? this.#instrument(driver as Members)
@@ -27,11 +29,12 @@ export class Tracer {
   }
 
   record(statement: Statement): void {
-    this.#context.storage.getStore()?.add(statement)
+    for (const recorder of recordersOf(this.#context)) recorder.add(statement)
   }
 
   #instrument(driver: Members): object {
     const has = (...methods: string[]) => methods.every((name) => typeof driver[name] === 'function')
+    if (has('$extends')) return keepApart(this.#context, driver as unknown as PrismaClient)
     if (typeof driver === 'function' && has('unsafe')) return this.#postgresJs(driver)
     if (has('query', 'execute', 'promise', 'getConnection')) this.#mysqlPool(driver)
     else if (has('query', 'execute', 'promise')) this.#mysqlConnection(driver)
@@ -39,7 +42,7 @@ export class Tracer {
     else if (has('query', 'execute', 'format')) this.trace(Object(driver.pool ?? driver.connection))
     else if (has('query', 'connect') && !has('execute')) this.#pg(driver)
     else {
-      const expected = 'a pool or a connection of pg, postgres.js or mysql2'
+      const expected = 'a Prisma client, or a pool or a connection of pg, postgres.js or mysql2'
       throw new TypeError(`tidewire: trace takes ${expected}; with another driver, call record for each statement`)
     }
     return driver
@@ -64,16 +67,19 @@ export class Tracer {
   }
 
   #mysqlConnection(connection: Members): void {
+    // Another database of the server may have tables of the same names.
+    const database = (): string | undefined => Object(connection.config).database
     intercept(connection, 'query', (query, args) => {
       // The driver replaces `?`, `??` and names by rules of its own. The command has the result.
       const command = query(...this.#bind(args)) as Members
-      this.record([command.sql])
+      this.record([command.sql, [], database()])
       return command
     })
     intercept(connection, 'execute', (execute, args) => {
       const command = execute(...this.#bind(args)) as { readonly sql: string; readonly parameters?: unknown[] }
       // A prepared statement gets an array as one JSON value, and not as its elements.
-      this.record([command.sql, command.parameters?.map((value) => (Array.isArray(value) ? ANY_VALUE : value))])
+      const params = command.parameters?.map((value) => (Array.isArray(value) ? ANY_VALUE : value))
+      this.record([command.sql, params, database()])
       return command
     })
     intercept(connection, 'prepare', (prepare, args) => {
@@ -107,12 +113,13 @@ export class Tracer {
   #watch(made: unknown): unknown {
     const query = made as Members
     if (!(made instanceof Promise)) return made
-    this.#context.storage.getStore()?.defer(() => {
+    function read(): Statement | undefined {
       if (!query.executed) return undefined
       const built =
         'built' in query ? (query.built as Members | null) : { text: query.string, values: query.parameters }
       return [built?.text, built?.values]
-    })
+    }
+    for (const recorder of recordersOf(this.#context)) recorder.defer(read)
     return made
   }
 
@@ -128,13 +135,6 @@ export class Tracer {
 
   /** Returns the arguments with each callback bound to the current request, or to none. */
   #bind(args: unknown[]): unknown[] {
-    const { storage } = this.#context
-    const recording = storage.getStore()
-    return args.map((arg) => {
-      if (typeof arg !== 'function') return arg
-      return function (this: unknown, ...results: unknown[]) {
-        return storage.run(recording, () => arg.apply(this, results))
-      }
-    })
+    return args.map((arg) => (typeof arg === 'function' ? AsyncLocalStorage.bind(arg as Call) : arg))
   }
 }

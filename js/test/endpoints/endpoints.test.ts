@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { createServer, type RequestListener } from 'node:http'
+import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -165,11 +165,15 @@ interface Script {
   readonly status?: number
   readonly headers?: Record<string, string>
   readonly discards?: boolean
+  /** Whether a statement runs before the response begins, too. */
+  readonly readsFirst?: boolean
+  /** The last part waits for this. */
+  readonly gate?: Promise<void>
 }
 
-async function* body({ status, discards }: Script): AsyncGenerator<Uint8Array> {
+async function* body({ status, discards, gate }: Script): AsyncGenerator<Uint8Array> {
   if (status !== 304) yield Buffer.from('ro')
-  await new Promise((resolve) => setImmediate(resolve))
+  await (gate ?? new Promise((resolve) => setImmediate(resolve)))
   live.record('select 1')
   if (discards) live.discard()
   if (status !== 304) yield Buffer.from('ws')
@@ -178,6 +182,7 @@ async function* body({ status, discards }: Script): AsyncGenerator<Uint8Array> {
 const wrappers = {
   fetch(script: Script, init: RequestInit): Promise<Response> {
     const handler = live(async () => {
+      if (script.readsFirst) live.record('select 0')
       const stream = Readable.toWeb(Readable.from(body(script))) as ReadableStream
       if (script.status !== 304) return new Response(stream, script)
       await new Response(stream).text()
@@ -187,9 +192,10 @@ const wrappers = {
   },
   async node(script: Script, init: RequestInit): Promise<Response> {
     const send = await listen(
-      live.node((_, response) =>
-        Readable.from(body(script)).pipe(response.writeHead(script.status ?? 200, script.headers)),
-      ),
+      live((_: IncomingMessage, response: ServerResponse) => {
+        if (script.readsFirst) live.record('select 0')
+        Readable.from(body(script)).pipe(response.writeHead(script.status ?? 200, script.headers))
+      }),
     )
     return send(init)
   },
@@ -216,11 +222,30 @@ describe.each(Object.entries(wrappers))('the wrapper for %s', (_, serve) => {
   it('keeps live and plain responses apart in caches', async () => {
     const headers = { 'Cache-Control': 'max-age=60', 'CDN-Cache-Control': 'max-age=60', Vary: 'Origin' }
     const read = async (init: RequestInit) => {
-      const response = await serve({ headers }, init)
+      const response = await serve({ headers, readsFirst: true }, init)
       return Object.keys(headers).map((name) => response.headers.get(name))
     }
     expect(await read({ headers: LIVE })).toEqual(['no-store', null, 'Origin'])
     expect(await read({})).toEqual(['max-age=60', 'max-age=60', 'Origin, Tidewire-Live'])
+  })
+
+  it('leaves a plain response that has run no statement to the caches', async () => {
+    const response = await serve({}, {})
+    expect([await response.text(), response.headers.get('vary')]).toEqual(['rows', null])
+  })
+
+  it('lets a stream pass if the page allows that, and gives a whole body its ticket', async () => {
+    const init = { headers: { 'Tidewire-Live': 'stream' } }
+    const gate = Promise.withResolvers<void>()
+    const streamed = await serve({ gate: gate.promise }, init)
+    gate.resolve()
+    expect([streamed.headers.get('tidewire-ticket'), await streamed.text(), posts]).toEqual(['stream', 'rows', []])
+
+    // No pause of a busy machine may make the next body late.
+    vi.useFakeTimers({ toFake: ['setTimeout', 'Date'] })
+    onTestFinished(() => void vi.useRealTimers())
+    const whole = await serve({}, init)
+    expect([whole.headers.get('tidewire-ticket'), await whole.text()]).toEqual(['ticket', 'rows'])
   })
 
   it('responds whatever the registration throws', async () => {
@@ -231,9 +256,38 @@ describe.each(Object.entries(wrappers))('the wrapper for %s', (_, serve) => {
 })
 
 it('the wrapper for fetch passes on further arguments, and a response with immutable headers', async () => {
-  const handler = live((_, text: string) => realFetch(`data:text/plain,${text}`))
+  const handler = live((_, text: string) => {
+    live.record('select 1')
+    return realFetch(`data:text/plain,${text}`)
+  })
   const response = await handler(new Request('http://app.test'), 'rows')
   expect([await response.text(), response.headers.get('vary')]).toEqual(['rows', 'Tidewire-Live'])
+})
+
+describe('the route', () => {
+  const routeOf = () => decodeURIComponent(new Headers(posts[0]?.init.headers).get('tidewire-route') ?? '')
+  const read = () => live.record('select 1')
+
+  it('of a fetch handler is its path without the query', async () => {
+    await live(() => Response.json(read() ?? 1))(new Request('http://app.test/api/tasks?token=a', { headers: LIVE }))
+    expect(routeOf()).toBe('/api/tasks')
+  })
+
+  it("of Express is the router's template", async () => {
+    const send = await listen(
+      live.node((request, response) => {
+        Object.assign(request, { baseUrl: '/api', route: { path: '/teams/:team' } })
+        response.end(read())
+      }),
+    )
+    await send({ headers: LIVE })
+    expect(routeOf()).toBe('/api/teams/:team')
+  })
+
+  it('of track is the name of its function', async () => {
+    await live.track(read)
+    expect(routeOf()).toBe('track(read)')
+  })
 })
 
 describe('a held response of Node', () => {
