@@ -84,6 +84,8 @@ export interface ChangedFrame {
   readonly type: 'changed'
   readonly sid: string
   readonly at: string
+  /** The table or timer that has caused the signal. Only `tidewire dev` says so. */
+  readonly cause?: string
 }
 
 /** What decides which rows of an entity a live query shows, and where. */

@@ -1,125 +1,279 @@
-import { Pace } from './pace.js'
-import { NO_TICKET, type Signal, type Signals, type Ticket } from './signals.js'
-import type { Action, Query } from './tanstack.js'
+import { inDevelopment, reportMistake } from '../util/development.js'
+import { type Coverage, hasChanged, type Outcome } from './answers.js'
+import type { Budget } from './budget.js'
+import type { Signal, Signals, Ticket } from './signals.js'
+
+/** The least time between the starts of two refetches, unless the application chooses another. */
+export const INTERVAL_MS = 1000
+/** Signals of one commit arrive within this time. */
+export const GATHER_MS = 20
+/** The greatest age of data without a working ticket, and with one. */
+const POLL_MS = 30_000
+const MAX_TRUST_MS = 300_000
+/** One check may have coincided with a change whose signal was on its way. */
+const MISSES_TO_DISTRUST = 2
 
 /**
- * What is known about a query's data:
+ * How a shown query stays current:
  *
- *   any      → current     a fetch ends with tickets
- *   any      → unfollowed  a fetch ends without one, as when the endpoint rejects it
- *   current  → outdated    a ticket is signalled
- *
- * A cancelled fetch leaves the data, and so the state. So an outdated query is refetched again.
+ * - `live`: it refetches when its rows change.
+ * - `polled`: it has no working ticket, and refetches every 30 s.
+ * - `paused`: a refetch waits for unsent text, for the page's budget of requests, or after status 401.
  */
-type State =
-  | { readonly kind: 'unfollowed' }
-  | { readonly kind: 'current'; readonly tickets: readonly Ticket[] }
-  | { readonly kind: 'outdated'; readonly dueAt: number }
+export type RefreshState = 'live' | 'polled' | 'paused'
 
-/** One fetch of a query, with all its requests and retries. */
-export interface Attempt {
-  readonly tickets: Ticket[]
-  /** Whether any request has got a response. */
-  answered: boolean
-  /** Whether a request has failed in a way that may pass. */
-  interrupted: boolean
-  /** Whether a request could also have been another query's. */
-  guessed: boolean
+/**
+ * Why a query refetches:
+ *
+ * - `signal`: its rows have changed.
+ * - `ticket`: its data has come without a ticket, as a stream or from the server's rendering.
+ * - `retry`: its ticket was unusable, or the refetch after a signal has failed.
+ * - `poll`: it has no working ticket.
+ * - `check`: the trust in its tickets has run out.
+ */
+export type Reason = 'signal' | 'ticket' | 'retry' | 'poll' | 'check'
+
+/** A refetch that is planned. */
+export interface Due {
+  readonly reason: Reason
+  readonly at: number
+  /** What the server has said about its signal. */
+  readonly cause?: string | undefined
 }
 
-/** Follows one query: collects its tickets, and subscribes to them while the query is active. */
+/** What a follower keeps fresh. It knows how to fetch, and nothing of when. */
+export interface Subject {
+  /** What messages call it. */
+  readonly name: string
+  /** Whether it may be refetched without a signal. */
+  readonly isRepeatable: boolean
+  /** Returns when a refetch that is due at a time can start. That may be never. */
+  startAt(dueAt: number): number
+  /** Starts one request. It calls `began` of each follower whose data that will bring. */
+  refetch(reason: Reason): void
+  onState(state: RefreshState): void
+}
+
+/** What the followers of one page share. */
+export interface Page {
+  readonly signals: Signals
+  readonly budget: Budget
+  /** This number changes with each sign that the user is signed in again. */
+  readonly activity: number
+  show(follower: Follower): void
+  hide(follower: Follower): void
+  /** Looks again at what is due, once the current task has ended. */
+  wake(): void
+}
+
+/**
+ * Decides when one query has to refetch. Times are those of `performance.now()`.
+ *
+ * A signal makes the query due at once. Without a working ticket it is polled. A ticket is only
+ * trusted for a time, since it may miss something, such as a read through a pool that is not
+ * traced. The query is then checked, while its tickets stay subscribed. Trust begins at 30 s,
+ * doubles with each check that finds nothing new, and begins again after one that does.
+ */
 export class Follower {
-  readonly query: Query
-  /** The fetch in progress. */
-  attempt: Attempt | undefined
-  /** Whether the tickets could be those of other queries too. */
-  guessed = false
+  readonly subject: Subject
 
-  readonly #signals: Signals
-  readonly #pace: Pace
-  readonly #onOutdated: () => void
-  #state: State = { kind: 'unfollowed' }
-  #cancels: (() => void)[] = []
-  /** The data from before the refetch in progress. */
-  #before: { readonly data: unknown } | undefined
+  readonly #page: Page
+  readonly #intervalMs: number
+  /** It is undefined before the first fetch has ended, and after `forget`. */
+  #coverage: Coverage | undefined
+  #tickets: readonly Ticket[] = []
+  /** The refetch that a signal, or an unusable ticket, has asked for. */
+  #outdated: Due | undefined
+  /** The refetch in progress. */
+  #running: Due | undefined
+  /** It exists while the query is shown. */
+  #cancels: (() => void)[] | undefined
+  #state: RefreshState | undefined
 
-  constructor(query: Query, signals: Signals, intervalMs: number, onOutdated: () => void) {
-    this.query = query
-    this.#signals = signals
-    this.#pace = new Pace(intervalMs)
-    this.#onOutdated = onOutdated
+  #refetchedAt = -Infinity
+  #endedAt = 0
+  /** The page's activity when the last fetch ended. */
+  #activity = 0
+  /** Timers run for this share of their time, which spreads pages and leaves time to respond. */
+  #share = 1
+  #trustMs: number
+  /** Checks in a row that have found a change without a signal. */
+  #misses = 0
+  /** Retries in a row. */
+  #failures = 0
+
+  /** A subject that cannot compare its data gives no reason for distrust, so it is `blind`. */
+  constructor(page: Page, subject: Subject, { intervalMs = INTERVAL_MS, isBlind = false }) {
+    this.#page = page
+    this.subject = subject
+    this.#intervalMs = intervalMs
+    this.#trustMs = isBlind ? MAX_TRUST_MS : POLL_MS
   }
 
-  /** When the query should refetch. It is infinite while there is no reason, or it cannot. */
-  get dueAt(): number {
-    if (this.#state.kind !== 'outdated') return Infinity
-    // TanStack Query ignores an invalidation during a fetch, or else cancels the fetch.
-    return this.query.state.fetchStatus === 'idle' && this.query.isActive() ? this.#state.dueAt : Infinity
+  /** It is undefined unless the query is shown and followed. */
+  get state(): RefreshState | undefined {
+    return this.#cancels && this.#coverage ? (this.#state ?? this.#activeState()) : undefined
   }
 
-  get isOutdated(): boolean {
-    return this.#state.kind === 'outdated'
+  /** The next refetch, unless one is in progress or there is no reason for any. */
+  get due(): Due | undefined {
+    const due = this.#running ? undefined : (this.#outdated ?? this.#timed())
+    return due && { ...due, at: this.subject.startAt(Math.max(due.at, this.#refetchedAt + this.#intervalMs)) }
   }
 
-  /** Handles any event of the query. Only a change of its state has an action. */
-  update(action: Action | undefined): void {
-    if (action?.type === 'fetch') this.attempt = { tickets: [], answered: false, interrupted: false, guessed: false }
-    else if (action && this.attempt && this.query.state.fetchStatus === 'idle') this.#finish(this.attempt, action)
-    if (this.query.isActive()) this.#subscribe()
-    else this.unsubscribe()
+  /** Subscribes to the tickets, and lets the query refetch. */
+  show(): void {
+    if (this.#cancels) return
+    this.#subscribe()
+    this.#page.show(this)
   }
 
-  /** Starts a refetch by calling `invalidate`. */
-  refetch(invalidate: () => void): void {
-    this.#pace.started()
-    this.#state = { kind: 'outdated', dueAt: this.#pace.nextAt }
-    this.#before = { data: this.query.state.data }
-    invalidate()
-    // TanStack Query never refetches a query with `staleTime: 'static'`.
-    if (!this.attempt) this.#state = { kind: 'unfollowed' }
+  hide(): void {
+    this.#unsubscribe()
+    this.#state = undefined
+    this.#page.hide(this)
   }
 
-  unsubscribe(): void {
-    for (const cancel of this.#cancels.splice(0)) cancel()
+  /** Asks for a refetch, because the data has come without a ticket. */
+  lacksTicket(): void {
+    this.#outdated ??= { reason: 'ticket', at: performance.now() + GATHER_MS }
+    this.#page.wake()
   }
 
-  #finish(attempt: Attempt, action: Action): void {
-    const { data, fetchMeta } = this.query.state
-    const before = this.#before
-    this.attempt = undefined
-    this.#before = undefined
-    if (isCancellation(action)) return
-    if (before) this.#pace.answered(data === before.data ? 'unchanged' : 'changed')
-    this.guessed = attempt.guessed
+  /** Records the start of a refetch. Its reason may be that of another query in the same request. */
+  began(reason: Reason): void {
+    this.#running = this.#outdated ?? { reason, at: 0 }
+    this.#refetchedAt = performance.now()
+    // A query that is polled anyway has no reason to hurry after a failure.
+    if (this.#running.reason === 'poll') this.#failures = Infinity
+    if (this.#running.reason === 'check') this.#failures = 0
+    if (this.#running.reason === 'poll' && this.#coverage === 'complete') this.explain('Tidewire is not connected')
+  }
 
-    const state = this.#state
-    const tickets = [...attempt.tickets]
-    const mayPass = attempt.interrupted || (action.type === 'error' && !attempt.answered)
-    if (mayPass && state.kind !== 'unfollowed') tickets.push({ ticket: NO_TICKET })
-    if (fetchMeta?.fetchMore) {
-      // The earlier pages of an infinite query are as they were.
-      if (state.kind === 'outdated') return
-      if (state.kind === 'current') tickets.push(...state.tickets)
+  /** Records that a fetch was cancelled. It leaves the data, and so whatever was due. */
+  abandoned(): void {
+    this.#running = undefined
+    this.#page.wake()
+  }
+
+  /** Records the end of a fetch, whoever has started it. */
+  ended(outcome: Outcome): void {
+    const { coverage, tickets, endedAt = performance.now() } = outcome
+    const wasOutdated = this.#outdated !== undefined
+    if (this.#running) this.#judge(this.#running, outcome)
+    this.#running = undefined
+    this.#outdated = undefined
+    this.#endedAt = endedAt
+    this.#share = 0.82 + 0.13 * Math.random()
+    this.#activity = this.#page.activity
+    this.#follow(coverage, tickets)
+    if (coverage === 'failed' && wasOutdated) this.#retry(endedAt)
+  }
+
+  /** Records the end of a fetch that has added to the data, and has left the rest as it was. */
+  extended({ coverage, tickets }: Outcome): void {
+    if (this.#outdated) return
+    this.#follow(coverage === 'complete' ? (this.#coverage ?? 'missing') : coverage, [...tickets, ...this.#tickets])
+  }
+
+  /** Stops following the query until its next fetch ends. */
+  forget(): void {
+    this.#running = undefined
+    this.#outdated = undefined
+    this.#follow(undefined, [])
+  }
+
+  /** Updates the state. `isHeld` says that a refetch is due, and has to wait. */
+  report(isHeld: boolean): void {
+    if (!this.#coverage) return
+    const state = isHeld ? 'paused' : this.#activeState()
+    if (state === this.#state) return
+    this.#state = state
+    this.subject.onState(state)
+  }
+
+  /** Tells the developer once why the query is polled. */
+  explain(why: string): void {
+    inDevelopment(() => reportMistake(`${this.subject.name} is polled, because ${why}`))
+  }
+
+  #activeState(): RefreshState {
+    if (this.#isSignedOut) return 'paused'
+    const hasTickets = this.#coverage === 'complete' && this.#outdated?.reason !== 'retry'
+    return hasTickets && this.#page.signals.isConnected && this.#misses < MISSES_TO_DISTRUST ? 'live' : 'polled'
+  }
+
+  get #isSignedOut(): boolean {
+    return this.#coverage === 'unauthorized' && this.#activity === this.#page.activity
+  }
+
+  /** Returns the next poll or check. */
+  #timed(): Due | undefined {
+    if (!this.#coverage || this.#isSignedOut || !this.subject.isRepeatable) return undefined
+    const { signals, budget } = this.#page
+    const after = (ms: number) => this.#endedAt + this.#share * ms
+    if (this.#coverage !== 'complete') return { reason: 'poll', at: after(POLL_MS) }
+    // A check is only a precaution, so it leaves the budget to signals for as long as it can.
+    const at = Math.min(Math.max(after(this.#trustMs), budget.spareAt), after(MAX_TRUST_MS))
+    if (signals.isConnected) return { reason: 'check', at }
+    // The data was current for as long as the connection lasted.
+    const heardMs = Math.max(0, signals.lostAt - this.#endedAt)
+    return { reason: 'poll', at: Math.min(at, after(POLL_MS) + heardMs) }
+  }
+
+  /** Adjusts the trust to what a refetch has found. */
+  #judge({ reason, cause }: Due, outcome: Outcome): void {
+    if (this.#page.signals.namesCauses) {
+      const result = { true: ' (changed)', false: ' (unchanged)', undefined: '' }[`${hasChanged(outcome)}` as const]
+      console.info(`tidewire: refetched ${this.subject.name} for ${cause ?? `a ${reason}`}${result}`)
     }
-    this.unsubscribe()
-    this.#state = tickets.length ? { kind: 'current', tickets } : { kind: 'unfollowed' }
+    // A signal that has come during a check explains a change.
+    if (reason !== 'check' || this.#outdated || outcome.coverage !== 'complete') return
+    const isMiss = hasChanged(outcome)
+    this.#misses = isMiss ? this.#misses + 1 : 0
+    this.#trustMs = isMiss ? POLL_MS : Math.min(MAX_TRUST_MS, 2 * this.#trustMs)
+    if (this.#misses === MISSES_TO_DISTRUST) this.explain('it has changed without a signal; is each pool traced?')
+  }
+
+  #follow(coverage: Coverage | undefined, tickets: readonly Ticket[]): void {
+    this.#coverage = coverage
+    this.#tickets = tickets
+    if (coverage === 'streamed') this.lacksTicket()
+    if (this.#cancels) this.#subscribe()
+    this.#page.wake()
   }
 
   #subscribe(): void {
-    if (this.#state.kind !== 'current' || this.#cancels.length) return
-    this.#cancels = this.#state.tickets.map((ticket) => this.#signals.wait(ticket, (signal) => this.#outdate(signal)))
+    const earlier = this.#cancels ?? []
+    this.#cancels = this.#tickets.map((ticket) => this.#page.signals.wait(ticket, (signal) => this.#signalled(signal)))
+    // A ticket that stays keeps its subscription.
+    for (const cancel of earlier) cancel()
   }
 
-  #outdate(signal: Signal): void {
-    this.unsubscribe()
-    this.#state = { kind: 'outdated', dueAt: this.#pace.signalled(signal) }
-    this.#onOutdated()
+  #unsubscribe(): void {
+    for (const cancel of this.#cancels ?? []) cancel()
+    this.#cancels = undefined
   }
-}
 
-/** Versions of TanStack Query report a cancellation as a restored state, or as a marked error. */
-function isCancellation({ type, error }: Action): boolean {
-  if (type !== 'error') return type !== 'success'
-  const { revert, silent } = Object(error)
-  return Boolean(revert || silent)
+  #signalled(signal: Signal): void {
+    if (signal.kind === 'unavailable') {
+      if (!this.#outdated) this.#retry(performance.now())
+      this.explain('Tidewire cannot serve its ticket; see the logs of the backend and of Tidewire')
+    } else {
+      this.#failures = 0
+      if (this.#outdated?.reason !== 'signal') {
+        this.#outdated = { reason: 'signal', at: performance.now() + GATHER_MS, cause: signal.cause }
+      }
+      this.#tickets = []
+      if (this.#cancels) this.#subscribe()
+    }
+    this.#page.wake()
+  }
+
+  /** Plans a refetch after 1 s, doubling with each failure until the query is polled. */
+  #retry(since: number): void {
+    const delayMs = Math.min(this.#share * POLL_MS, INTERVAL_MS * 2 ** this.#failures)
+    this.#failures++
+    this.#outdated = { reason: 'retry', at: since + delayMs }
+  }
 }

@@ -1,7 +1,4 @@
-import type { Client, LinkedClient } from '../client/client.js'
-import type { Entry } from '../connection/queue.js'
-import type { ChangedFrame, ServerFrame } from '../protocol/frames.js'
-import type { Subscriber } from '../subscription/context.js'
+import type { ChangedFrame, ServerFrame, TicketFrame } from '../protocol/frames.js'
 
 /** The ticket of a response whose statements the backend could not register. */
 export const NO_TICKET = 'none'
@@ -13,92 +10,128 @@ export interface Ticket {
 }
 
 /** Why a wait has ended: rows have changed, or the server cannot tell whether they do. */
-export type Signal = 'changed' | 'unavailable'
+export type Signal =
+  { readonly kind: 'changed'; readonly cause?: string | undefined } | { readonly kind: 'unavailable' }
 
+/** A connection to Tidewire that carries subscriptions to tickets. */
+export interface Link {
+  readonly isConnected: boolean
+  /** Connects, and stays connected until `release`. */
+  hold(): void
+  release(): void
+  /** Subscribes on the current connection. Returns the sid, and a function that unsubscribes. */
+  subscribe(ticket: Omit<TicketFrame, 'type' | 'sid'>): { readonly sid: string; readonly cancel: () => void }
+}
+
+/** What a {@link Link} reports to. */
+export interface Receiver {
+  /** The most recent ticket that somebody waits for. */
+  readonly newest: string | undefined
+  onConnect(): void
+  /** `heardAt` is the last time at which the connection is known to have worked. */
+  onDisconnect(heardAt?: number): void
+  onFrame(frame: ServerFrame | ChangedFrame): void
+  /** Tells the receiver, once the current call has returned, that a ticket cannot be served. */
+  giveUp(ticket: string): void
+}
+
+/** The one subscription of all who wait for a ticket. */
 interface Wait {
   readonly ticket: Ticket
-  readonly listener: (signal: Signal) => void
-  /** The `subscribe` on the current connection. */
-  request?: Entry | undefined
+  readonly listeners: Set<(signal: Signal) => void>
+  /** It exists while the link is connected. */
+  subscription?: ReturnType<Link['subscribe']> | undefined
 }
 
-const instances = new WeakMap<Client, Signals>()
-
-/** Returns the one {@link Signals} of a client. */
-export function signalsOf(client: Client): Signals {
-  const signals = instances.get(client) ?? new Signals(client as LinkedClient)
-  instances.set(client, signals)
-  return signals
-}
-
-/** A client's subscriptions to tickets. They use its connection, and outlast a reconnect. */
-export class Signals {
+/** A page's subscriptions to tickets. They outlast a reconnect. */
+export class Signals implements Receiver {
   /** The `at` of the most recent `changed`. */
   latest: string | undefined
+  /** Since when signals may have been missed, while the link is not connected. */
+  lostAt = -Infinity
+  /** Whether the server names the causes of its signals, as `tidewire dev` does. */
+  namesCauses = false
 
-  readonly #client: LinkedClient
+  readonly #link: Link
+  readonly #onChange: () => void
   readonly #waits = new Map<string, Wait>()
-  readonly #receiver: Subscriber = {
-    onConnect: () => {
-      for (const [sid, wait] of this.#waits) this.#subscribe(sid, wait)
-    },
-    onDisconnect: () => {
-      for (const wait of this.#waits.values()) wait.request = undefined
-    },
-    onFrame: (frame) => this.#handle(frame),
+
+  /** `onChange` is called when the link connects or disconnects. */
+  constructor(open: (receiver: Receiver) => Link, onChange: () => void) {
+    this.#link = open(this)
+    this.#onChange = onChange
   }
 
-  constructor(client: LinkedClient) {
-    this.#client = client
+  get isConnected(): boolean {
+    return this.#link.isConnected
+  }
+
+  get newest(): string | undefined {
+    return [...this.#waits.keys()].filter((ticket) => ticket !== NO_TICKET).pop()
   }
 
   /** Calls the listener once, and not before this returns. The result cancels the wait. */
   wait(ticket: Ticket, listener: (signal: Signal) => void): () => void {
-    const { _context: context, _hub: hub } = this.#client
-    const sid = context.nextId()
-    const wait: Wait = { ticket, listener }
-    this.#waits.set(sid, wait)
-    if (ticket.ticket === NO_TICKET) this.#giveUp(sid)
-    else if (context.connection.connected) this.#subscribe(sid, wait)
-    hub.attach(this.#receiver)
-    return () => this.#cancel(sid)
-  }
-
-  #subscribe(sid: string, wait: Wait): void {
-    const { welcome, queue, state } = this.#client._context.connection
-    if (wait.request) return
-    // The worker that tabs share may be of an earlier release, as long as one of its tabs is open.
-    const isRelayed = state.getSnapshot().tabs !== 'shared' || welcome?.relaysTickets
-    if (!welcome?.tickets || !isRelayed) this.#giveUp(sid)
-    else wait.request = queue._control({ type: 'subscribe', sid, ...wait.ticket }, () => this.#giveUp(sid))
-  }
-
-  #cancel(sid: string): void {
-    const { queue } = this.#client._context.connection
-    const request = this.#remove(sid)?.request
-    if (!request) return
-    const wasUnsent = queue._withdraw(request)
-    if (!wasUnsent) queue._control({ type: 'unsubscribe', sid })
-  }
-
-  #handle(frame: ServerFrame | ChangedFrame): void {
-    if (frame.type === 'changed') {
-      this.latest = frame.at
-      this.#remove(frame.sid)?.listener('changed')
-    } else if ((frame.type === 'refused' || frame.type === 'unsubscribed') && frame.sid) {
-      // The answers to an `unsubscribe` find no wait.
-      this.#remove(frame.sid)?.listener('unavailable')
+    const wait = this.#waits.get(ticket.ticket) ?? this.#begin(ticket)
+    wait.listeners.add(listener)
+    return () => {
+      wait.listeners.delete(listener)
+      if (wait.listeners.size || this.#waits.get(ticket.ticket) !== wait) return
+      wait.subscription?.cancel()
+      this.#remove(wait)
     }
   }
 
-  #giveUp(sid: string): void {
-    queueMicrotask(() => this.#remove(sid)?.listener('unavailable'))
+  onConnect(): void {
+    for (const wait of this.#waits.values()) this.#subscribe(wait)
+    this.#onChange()
   }
 
-  #remove(sid: string): Wait | undefined {
-    const wait = this.#waits.get(sid)
-    this.#waits.delete(sid)
-    if (!this.#waits.size) this.#client._hub.detach(this.#receiver)
+  onDisconnect(heardAt = performance.now()): void {
+    const wasSubscribed = [...this.#waits.values()].some(({ subscription }) => subscription)
+    if (wasSubscribed) this.lostAt = heardAt
+    for (const wait of this.#waits.values()) wait.subscription = undefined
+    this.#onChange()
+  }
+
+  onFrame(frame: ServerFrame | ChangedFrame): void {
+    if (frame.type !== 'changed' && frame.type !== 'refused' && frame.type !== 'unsubscribed') return
+    // The answers to an `unsubscribe` find no wait.
+    const wait = [...this.#waits.values()].find(({ subscription }) => subscription && subscription.sid === frame.sid)
+    if (frame.type !== 'changed') {
+      this.#end(wait, { kind: 'unavailable' })
+      return
+    }
+    this.latest = frame.at
+    this.namesCauses = frame.cause !== undefined
+    this.#end(wait, { kind: 'changed', cause: frame.cause })
+  }
+
+  giveUp(ticket: string): void {
+    queueMicrotask(() => this.#end(this.#waits.get(ticket), { kind: 'unavailable' }))
+  }
+
+  #begin(ticket: Ticket): Wait {
+    const wait: Wait = { ticket, listeners: new Set() }
+    this.#waits.set(ticket.ticket, wait)
+    if (ticket.ticket === NO_TICKET) this.giveUp(NO_TICKET)
+    this.#link.hold()
+    if (this.isConnected) this.#subscribe(wait)
     return wait
+  }
+
+  #subscribe(wait: Wait): void {
+    if (wait.ticket.ticket !== NO_TICKET) wait.subscription ??= this.#link.subscribe(wait.ticket)
+  }
+
+  #end(wait: Wait | undefined, signal: Signal): void {
+    if (!wait) return
+    this.#remove(wait)
+    for (const listener of [...wait.listeners]) listener(signal)
+  }
+
+  #remove(wait: Wait): void {
+    this.#waits.delete(wait.ticket.ticket)
+    if (!this.#waits.size) this.#link.release()
   }
 }

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type ClientOptions, createClient, defineMutation, type Token } from '../../src/index.js'
 import { createLocal } from '../../src/local/local.js'
-import { signalsOf } from '../../src/refetch/signals.js'
+import { refresherOf } from '../../src/refetch/refresher.js'
 import type { Port } from '../../src/relay/page.js'
 import { type Locks, Relay } from '../../src/relay/relay.js'
 import { SessionStates } from '../../src/relay/session-states.js'
@@ -182,13 +182,26 @@ class Tab {
 
 const dataOf = (list: { getSnapshot(): { readonly messages: readonly { readonly data: unknown }[] } }) => list.getSnapshot().messages.map(({ data }) => data)
 
+it('the relay ends a subscription that its repeated request may have begun again after a refusal', async () => {
+  const world = new World()
+  world.server.ignored = 'room'
+  world.open().client.channel('room').presence({})
+  await world.pass(20_000)
+  const [socket] = world.server.sockets
+  const sids = socket?.of('subscribe').map(({ sid }) => sid) ?? []
+  expect(sids.length).toBeGreaterThan(1)
+  socket?.reply({ type: 'refused', re: 'subscribe', sid: sids[0], channel: 'room', code: 'GUARD_FAILED', retryAfterMs: 1000 })
+  await world.pass(100)
+  expect(socket?.of('unsubscribe')).toEqual([{ type: 'unsubscribe', sid: sids[0] }])
+})
+
 describe('tickets on a shared connection', () => {
   /** Opens a page for each list of tickets. `got` has the signals. */
   async function waiting(world: World, ...pages: string[][]) {
     const got: string[] = []
     const cancels = pages.flatMap((tickets, page) => {
-      const signals = signalsOf(world.open().client)
-      return tickets.map((ticket) => signals.wait({ ticket }, (signal) => got.push(`${page} ${ticket} ${signal}`)))
+      const { signals } = refresherOf(world.open().client)
+      return tickets.map((ticket) => signals.wait({ ticket }, (signal) => got.push(`${page} ${ticket} ${signal.kind}`)))
     })
     await world.pass(500)
     return { got, cancels }

@@ -39,8 +39,10 @@ window.Livewire = {
       const snapshot = JSON.stringify({ memo: { name: 'tasks' } })
       const body = JSON.stringify({ components: [{ snapshot, updates: {}, calls: [] }] })
       const options = { method: 'POST', body, headers: { 'Content-Type': 'application/json', 'X-Livewire': '' } }
-      for (const listener of hooks) listener({ options })
+      const responders = []
+      for (const listener of hooks) listener({ options, respond: (responder) => responders.push(responder) })
       const response = await fetch('/livewire/update', options)
+      for (const responder of responders) responder({ status: response.status, response })
       if (!response.ok) return
       const { html } = (await response.json()).components[0].effects
       const next = new DOMParser().parseFromString(html, 'text/html').querySelector('ul')
