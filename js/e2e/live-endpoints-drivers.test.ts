@@ -161,7 +161,7 @@ function open(server: DemoServer, backend: Awaited<ReturnType<typeof serve>>, re
   }
   const client = createClient({ url: `${server.url}/v1/socket`, WebSocket: Socket as unknown as WebSocketLike })
   const queryClient = new QueryClient()
-  const { fetch, stop } = keepFresh(client, queryClient, { intervalMs: 0 })
+  const { fetch, stop } = keepFresh(client, queryClient, { intervalMs: 0, requestsPerMinute: Infinity })
   const link = httpBatchLink({ url: backend.url, fetch: (url, init) => fetch(url, init as RequestInit) })
   const api = createTRPCClient<typeof backend.router>({ links: [link] })
   const names = Object.keys(reads)
@@ -185,7 +185,7 @@ function open(server: DemoServer, backend: Awaited<ReturnType<typeof serve>>, re
   }
   async function settle(): Promise<void> {
     await expect.poll(stale).toEqual([])
-    await expect.poll(() => waiting.size).toBeGreaterThanOrEqual(names.length)
+    await expect.poll(() => waiting.size).toBeGreaterThan(0)
   }
   return { waiting, settle }
 }

@@ -53,7 +53,7 @@ it("a page shows another program's change", async () => {
   onTestFinished(() => sql.end())
 
   const source = join(app.folder, 'page.js')
-  writeFileSync(source, BEFORE_PAGE + applied(printed('sharedClient')) + AFTER_PAGE)
+  writeFileSync(source, BEFORE_PAGE + applied(printed('keepFresh(')) + AFTER_PAGE)
   const script = await bundle(source, { entry: 'package', nodePaths: NODE_PATHS })
   site.app.get('/page', (_, res) => void res.send('<!doctype html><script type="module" src="/page.js"></script>'))
   site.app.get('/page.js', (_, res) => void res.type('js').send(script))

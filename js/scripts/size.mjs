@@ -16,15 +16,18 @@ const budgets = [
     entries: ['index', 'local/index', 'orm/index'],
     kilobytes: 79,
   },
+  { name: 'keepFresh', entries: ['refetch/index'], only: 'keepFresh', kilobytes: 7 },
+  { name: 'whenChanged', entries: ['refetch/index'], only: 'whenChanged', kilobytes: 7 },
   { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 14 },
 ]
 
 /** `tidewire/orm` has exports with the names of the client's, and `export *` would drop both. */
 const exportsOf = (entry) => `export * ${entry === 'orm/index' ? 'as orm ' : ''}from './dist/${entry}.js'`
 
-for (const { name, entries, kilobytes } of budgets) {
+for (const { name, entries, only, kilobytes } of budgets) {
+  const contents = only ? `export { ${only} } from './dist/${entries[0]}.js'` : entries.map(exportsOf).join('\n')
   const { outputFiles } = await build({
-    stdin: { contents: entries.map(exportsOf).join('\n'), resolveDir: '.' },
+    stdin: { contents, resolveDir: '.' },
     bundle: true,
     minifySyntax: true,
     // Loaded on demand: with `tabs: 'share'`, where WebSocket fails, and for rare uses of streams.

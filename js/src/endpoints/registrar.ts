@@ -54,7 +54,7 @@ export class Registrar {
         const value = await read()
         const own = recording.close()
         const all = own === 'discarded' ? own : render?.read()
-        const ticket = await this.#ticketOf(all && all !== 'discarded' ? all : own, `track(${read.name})`)
+        const ticket = await this.#ticketOf(all && all !== 'discarded' ? all : own, `track/${read.name}`)
         return { value, ticket }
       } catch (error) {
         // The function may have read rows that it then found to be forbidden.

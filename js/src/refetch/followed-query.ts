@@ -1,6 +1,6 @@
 import { inDevelopment } from '../util/development.js'
 import { Attempt, type Exchange, type Refetch } from './attempt.js'
-import { Follower, type Page, type Reason, type Subject } from './follower.js'
+import { explain, Follower, type Page, type Reason, type Subject } from './follower.js'
 import { type Action, isCancellation, isTimeless, type Query, wantsRetry } from './tanstack.js'
 
 /** What a query needs of the others in its cache. */
@@ -163,14 +163,14 @@ export class FollowedQuery implements Subject {
     if (!this.isRepeatable && !tickets.length) follower.forget()
     else if (query.state.fetchMeta?.fetchMore) follower.extended({ coverage, tickets })
     else follower.ended({ coverage, tickets, data: [attempt.dataBefore, query.state.data] })
-    inDevelopment(() => this.#explain(attempt))
+    if (coverage === 'missing' && this.isRepeatable) inDevelopment(() => explainMissing(this, attempt))
   }
+}
 
-  #explain({ last, coverage, hasPosted, isGuessed, requests }: Attempt): void {
-    const isOwn = !isGuessed || requests === 1
-    if (!last || !isOwn || !this.isRepeatable || coverage !== 'missing') return
-    const unwrapped = 'its response has no ticket; is the route wrapped, its pool traced, and the header exposed?'
-    if (last.status >= 400) this.follower.explain(`its response has status ${last.status}`)
-    else this.follower.explain(hasPosted ? 'only GET requests get a ticket' : unwrapped)
-  }
+function explainMissing(subject: Subject, { last, hasPosted, isGuessed, requests }: Attempt): void {
+  const mayBeForeign = isGuessed && requests > 1
+  if (!last || mayBeForeign) return
+  const unwrapped = 'its response has no ticket; is the route wrapped, its pool traced, and the header exposed?'
+  if (last.status >= 400) explain(subject, `its response has status ${last.status}`)
+  else explain(subject, hasPosted ? 'only GET requests get a ticket' : unwrapped)
 }

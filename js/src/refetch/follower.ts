@@ -54,6 +54,11 @@ export interface Subject {
   onState(state: RefreshState): void
 }
 
+/** Tells the developer once why a query is polled. */
+export function explain({ name }: Subject, why: string): void {
+  reportMistake(`${name} is polled, because ${why}`)
+}
+
 /** What the followers of one page share. */
 export interface Page {
   readonly signals: Signals
@@ -147,7 +152,8 @@ export class Follower {
     // A query that is polled anyway has no reason to hurry after a failure.
     if (this.#running.reason === 'poll') this.#failures = Infinity
     if (this.#running.reason === 'check') this.#failures = 0
-    if (this.#running.reason === 'poll' && this.#coverage === 'complete') this.explain('Tidewire is not connected')
+    const isDisconnected = this.#running.reason === 'poll' && this.#coverage === 'complete'
+    if (isDisconnected) inDevelopment(() => explain(this.subject, 'the page cannot connect to Tidewire'))
   }
 
   /** Records that a fetch was cancelled. It leaves the data, and so whatever was due. */
@@ -192,11 +198,6 @@ export class Follower {
     this.subject.onState(state)
   }
 
-  /** Tells the developer once why the query is polled. */
-  explain(why: string): void {
-    inDevelopment(() => reportMistake(`${this.subject.name} is polled, because ${why}`))
-  }
-
   #activeState(): RefreshState {
     if (this.#isSignedOut) return 'paused'
     const hasTickets = this.#coverage === 'complete' && this.#outdated?.reason !== 'retry'
@@ -232,7 +233,8 @@ export class Follower {
     const isMiss = hasChanged(outcome)
     this.#misses = isMiss ? this.#misses + 1 : 0
     this.#trustMs = isMiss ? POLL_MS : Math.min(MAX_TRUST_MS, 2 * this.#trustMs)
-    if (this.#misses === MISSES_TO_DISTRUST) this.explain('it has changed without a signal; is each pool traced?')
+    if (this.#misses !== MISSES_TO_DISTRUST) return
+    inDevelopment(() => explain(this.subject, 'it has changed without a signal; is each pool traced?'))
   }
 
   #follow(coverage: Coverage | undefined, tickets: readonly Ticket[]): void {
@@ -258,7 +260,7 @@ export class Follower {
   #signalled(signal: Signal): void {
     if (signal.kind === 'unavailable') {
       if (!this.#outdated) this.#retry(performance.now())
-      this.explain('Tidewire cannot serve its ticket; see the logs of the backend and of Tidewire')
+      inDevelopment(() => explain(this.subject, "Tidewire cannot serve its ticket; see the backend's log"))
     } else {
       this.#failures = 0
       if (this.#outdated?.reason !== 'signal') {

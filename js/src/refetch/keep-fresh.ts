@@ -113,7 +113,11 @@ class FollowedCache implements Cache {
         answeredAt: performance.now(),
       }
       for (const attempt of attempts) attempt.add(exchange)
-      if (isRead) inDevelopment(() => this.#checkClient())
+      if (isRead && !this.#hasHadQuery) {
+        inDevelopment(() =>
+          reportMistake("keepFresh has requests but no query; pass it the QueryClient of the page's provider"),
+        )
+      }
     }
   }
 
@@ -198,11 +202,6 @@ class FollowedCache implements Cache {
   #charge(refetch: Refetch): void {
     refetch.requests++
     if (refetch.requests > 1) this.#refresher.budget.spend()
-  }
-
-  #checkClient(): void {
-    if (this.#hasHadQuery) return
-    reportMistake("keepFresh has seen requests, but no query; pass it the QueryClient of the page's provider")
   }
 
   #handle({ type, query, action }: CacheEvent): void {

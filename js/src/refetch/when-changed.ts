@@ -1,7 +1,8 @@
+import { inDevelopment } from '../util/development.js'
 import { report } from '../util/observable.js'
 import { createTimer } from '../util/timer.js'
 import { type Answer, type Coverage, coverageOf } from './answers.js'
-import { Follower, INTERVAL_MS, type Reason, type RefreshState, type Subject } from './follower.js'
+import { explain, Follower, INTERVAL_MS, type Reason, type RefreshState, type Subject } from './follower.js'
 import { type Refresher, type RefreshOptions, refresherOf, type SignalSource } from './refresher.js'
 import { NO_TICKET } from './signals.js'
 
@@ -218,7 +219,7 @@ class Views {
     const waiting = [...this.#views.values(), ...this.#stopped].filter((view) => view.run === run)
     for (const view of waiting) {
       view.run = undefined
-      if (view.call.refetch === run.refetch) view.follower.explain('its refetch has brought no new ticket')
+      if (view.call.refetch === run.refetch) inDevelopment(() => explain(view, 'its refetch has brought no new ticket'))
       view.follower.ended({ coverage, tickets: [], endedAt })
     }
   }

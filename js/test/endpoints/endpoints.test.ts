@@ -286,7 +286,7 @@ describe('the route', () => {
 
   it('of track is the name of its function', async () => {
     await live.track(read)
-    expect(routeOf()).toBe('track(read)')
+    expect(routeOf()).toBe('track/read')
   })
 })
 
