@@ -241,7 +241,7 @@ describe('with notes', () => {
     rename('outage', 'while down')
     await stateOf(ann).toBe('polled')
     await titleOf(ann).toBe('while down')
-    await app.start(`tidewire serve --listen 127.0.0.1:${tidewirePort}`, `http://127.0.0.1:${tidewirePort}/readyz`)
+    await app.start(`tidewire serve --addr 127.0.0.1:${tidewirePort}`, `http://127.0.0.1:${tidewirePort}/readyz`)
     await stateOf(ann).toBe('live')
     const before = signalsOf(ann)
     rename('outage', 'after')

@@ -92,7 +92,8 @@ const ways: Record<string, Way> = {
       find: () => ({
         async $refresh() {
           const responders: ((result: object) => void)[] = []
-          for (const hook of hooks) hook({ options: { headers: {} }, respond: responders.push.bind(responders) })
+          for (const hook of hooks)
+            hook({ options: { headers: {} }, respond: responders.push.bind(responders), fail() {} })
           const response = await fetch('/page')
           for (const responder of responders) responder({ response })
           // Livewire 3 never settles after a failure.
@@ -315,5 +316,36 @@ describe.each(Object.entries(ways))('%s', (name, way) => {
     page.change(undefined, { cause: 'public.tasks' })
     await pass(2000)
     expect(info).toHaveBeenCalledExactlyOnceWith(expect.stringMatching(/refetched .* for public.tasks \(changed\)/))
+  })
+})
+
+describe("a check of an idle page of Laravel's", () => {
+  it('leaves an unchanged region of Blade in place', async () => {
+    const site = new Site()
+    const opening = loadViews(site, '', () => {})
+    await pass(100)
+    const holder = await opening
+    const region = holder.firstElementChild
+    region?.setAttribute('class', 'opened by the user')
+    await pass(MINUTE)
+    expect([site.tickets, holder.firstElementChild === region]).toEqual([['t2'], true])
+  })
+
+  it("does not reload Inertia's scrolled list, and opens no dialog for a failure that may pass", async () => {
+    const { url } = new Site()
+    const listeners = new Set<(event: CustomEvent) => void>()
+    const tell = (page: object) => {
+      for (const listener of listeners) listener(new CustomEvent('success', { detail: { page } }))
+    }
+    const reload = vi.fn()
+    keepInertiaFresh(url, { on: (_, listener) => listeners.add(listener).clear.bind(listeners), reload })
+    onTestFinished(() => tell({ props: {} }))
+    tell({ component: 'Tasks', props: { tidewire: 't', team: 1, tasks: [] }, mergeProps: ['tasks.data'] })
+    await pass(30_000)
+    const [{ only, onHttpException }] = reload.mock.lastCall as [
+      { only: string[]; onHttpException(_: object): boolean },
+    ]
+    expect(only).toEqual(['tidewire', 'team'])
+    expect([502, 403].map((status) => onHttpException({ status, headers: {} }))).toEqual([false, true])
   })
 })

@@ -40,7 +40,7 @@ window.Livewire = {
       const body = JSON.stringify({ components: [{ snapshot, updates: {}, calls: [] }] })
       const options = { method: 'POST', body, headers: { 'Content-Type': 'application/json', 'X-Livewire': '' } }
       const responders = []
-      for (const listener of hooks) listener({ options, respond: (responder) => responders.push(responder) })
+      for (const listener of hooks) listener({ options, respond: (responder) => responders.push(responder), fail() {} })
       const response = await fetch('/livewire/update', options)
       for (const responder of responders) responder({ status: response.status, response })
       if (!response.ok) return
