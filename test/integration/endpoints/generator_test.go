@@ -16,7 +16,7 @@ import (
 var (
 	generatedTables = []string{"ta", "tb", "tc", "td"}
 	integerColumns  = []string{"id", "x", "y"}
-	spellings       = []string{"red", "Red", "RED ", "réd", "blue", "green", "grey", "pink"}
+	spellings       = []string{"red", "Red", "RED ", "réd", "blue", "green", "kiss", "kıſs"}
 )
 
 const integers = 9
@@ -25,7 +25,10 @@ type generator struct {
 	*rand.Rand
 	kind       app.Kind
 	hasLateral bool
-	aliases    int
+	// These belong to one statement. tableOf has the aliases of tables, which have further columns.
+	aliases      int
+	tableOf      map[string]string
+	commonTables []string
 }
 
 func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
@@ -42,17 +45,34 @@ var markedParam = regexp.MustCompile(`\{[^}]*\}`)
 
 func (g *generator) statement() (st statement) {
 	g.aliases = 0
-	st.SQL = markedParam.ReplaceAllStringFunc(g.query(nil, 2), func(marked string) string {
-		text := strings.Trim(marked, "{}")
-		if n, err := strconv.Atoi(text); err == nil {
-			st.Params = append(st.Params, n)
-		} else {
-			st.Params = append(st.Params, text)
-		}
+	g.tableOf, g.commonTables = map[string]string{}, nil
+	sql := pick(g, g.plainQuery, g.plainQuery, g.chain, g.anyQuery, g.anyQuery, g.anyQuery)()
+	if g.commonTables != nil {
+		sql = "WITH " + strings.Join(g.commonTables, ", ") + " " + sql
+	}
+	st.SQL = markedParam.ReplaceAllStringFunc(sql, func(marked string) string {
+		st.Params = append(st.Params, paramOf(strings.Trim(marked, "{}")))
 		return "?"
 	})
 	return st
 }
+
+func paramOf(text string) any {
+	if n, err := strconv.Atoi(text); err == nil {
+		return n
+	}
+	switch {
+	case text == "":
+		return nil
+	case text == "true", text == "false":
+		return text == "true"
+	case strings.Contains(text, ","):
+		return "{" + text + "}"
+	}
+	return text
+}
+
+func (g *generator) anyQuery() string { return g.query(nil, 2) }
 
 func (g *generator) column(aliases []string) string {
 	return pick(g, aliases...) + "." + pick(g, integerColumns...)
@@ -110,18 +130,24 @@ func (g *generator) query(outer []string, depth int) string {
 
 // simple returns a query over one table, which is usually correlated with one of near.
 func (g *generator) simple(listFormat string, near, outer []string, depth int) string {
-	alias := g.alias()
+	table, alias := g.table()
 	where := g.condition([]string{alias}, slices.Concat(near, outer), depth)
 	if len(near) > 0 && g.IntN(4) > 0 {
 		where = g.column([]string{alias}) + " = " + g.column(near) + pick(g, "", " AND ("+where+")")
 	}
 	list := fmt.Sprintf(listFormat, alias)
-	return fmt.Sprintf("SELECT %s FROM %s AS %s WHERE %s", list, pick(g, generatedTables...), alias, where)
+	return fmt.Sprintf("SELECT %s FROM %s AS %s WHERE %s", list, table, alias, where)
 }
 
 func (g *generator) alias() string {
 	g.aliases++
 	return fmt.Sprint("t", g.aliases)
+}
+
+func (g *generator) table() (name, alias string) {
+	name, alias = pick(g, generatedTables...), g.alias()
+	g.tableOf[alias] = name
+	return name, alias
 }
 
 func (g *generator) from(outer []string, depth int) (sql string, own []string) {
@@ -136,16 +162,20 @@ func (g *generator) from(outer []string, depth int) (sql string, own []string) {
 		case form == 0 && depth > 0 && i > 0 && g.hasLateral && !isSided:
 			source = "LATERAL (" + g.query(slices.Concat(own, outer), depth-1) + ")"
 		case form <= 1 && depth > 0:
-			source = "(" + g.query(nil, depth-1) + ")"
+			source = g.derived(g.query(nil, depth-1))
 		}
 		alias := g.alias()
+		isTable := slices.Contains(generatedTables, source)
+		if isTable {
+			g.tableOf[alias] = source
+		}
 		if i == 0 {
 			sql, own = source+" AS "+alias, []string{alias}
 			continue
 		}
 		source += " AS " + alias
 		added := []string{alias}
-		if !strings.Contains(source, "(") && g.IntN(4) == 0 {
+		if isTable && g.IntN(4) == 0 {
 			var nested string
 			nested, added = g.nestedJoin(alias)
 			source = "(" + source + nested + ")"
@@ -171,7 +201,9 @@ func (g *generator) nestedJoin(first string) (sql string, aliases []string) {
 
 func (g *generator) condition(own, outer []string, depth int) string {
 	column := g.column(own)
-	switch form := g.IntN(24); {
+	switch form := g.IntN(29); {
+	case form >= 24:
+		return g.ormCondition(own, depth)
 	case form < 3 && depth >= 0:
 		return g.condition(own, outer, depth-1) + " AND " + g.condition(own, outer, depth-1)
 	case form < 6 && depth >= 0:
@@ -212,14 +244,22 @@ func (g *generator) cell() string {
 
 // put replaces the row with an id.
 func (g *generator) put(table string, id int) string {
-	return fmt.Sprintf("DELETE FROM %[1]s WHERE id = %[2]d; INSERT INTO %[1]s VALUES (%[2]d, %s, %s, '%s')",
-		table, id, g.cell(), g.cell(), pick(g, spellings...))
+	return fmt.Sprintf("DELETE FROM %[1]s WHERE id = %[2]d; INSERT INTO %[1]s (id, x, y, s, b, n) "+
+		"VALUES (%[2]d, %s, %s, '%s', %s, 0)", table, id, g.cell(), g.cell(), pick(g, spellings...), g.truth())
 }
 
 func (g *generator) write() string {
 	table, id := pick(g, generatedTables...), g.IntN(integers)
-	switch g.IntN(8) {
-	case 0:
+	switch g.IntN(15) {
+	case 8, 9, 10:
+		return fmt.Sprintf("UPDATE %s SET n = n + 1 WHERE id IN (%d, %s)", table, id, g.cell())
+	case 11:
+		return fmt.Sprintf("UPDATE %s SET b = %s WHERE id = %d", table, g.truth(), id)
+	case 12:
+		return g.adopt(table, id)
+	case 13:
+		return g.fillGaps(table)
+	case 0, 14:
 		return fmt.Sprintf("DELETE FROM %s WHERE id = %d", table, id)
 	case 1, 2:
 		return g.put(table, id)

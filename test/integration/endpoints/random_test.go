@@ -1,6 +1,7 @@
 package endpoints_test
 
 import (
+	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,10 +24,16 @@ func (s *site) result(st statement) string {
 	}
 	defer func() { _ = rows.Close() }()
 	var lines []string
+	columns, err := rows.Columns()
+	check(s.t, err)
 	for rows.Next() {
-		var id, x, y, text any
-		check(s.t, rows.Scan(&id, &x, &y, &text))
-		lines = append(lines, fmt.Sprintf("%v %v %v %s", id, x, y, text))
+		cells := make([]sql.NullString, len(columns))
+		var targets []any
+		for i := range cells {
+			targets = append(targets, &cells[i])
+		}
+		check(s.t, rows.Scan(targets...))
+		lines = append(lines, fmt.Sprint(cells))
 	}
 	check(s.t, rows.Err())
 	slices.Sort(lines)
@@ -49,14 +56,7 @@ func TestEachChangedResultIsSignalled(t *testing.T) {
 		if db.Kind == app.MySQL {
 			g.hasLateral = !strings.Contains(db.Column("SELECT version()")[0], "MariaDB")
 		}
-		for _, table := range generatedTables {
-			db.Exec("CREATE TABLE " + table + " (id integer PRIMARY KEY, x integer, y integer, s varchar(20))")
-			var rows []string
-			for id := range integers {
-				rows = append(rows, g.put(table, id))
-			}
-			db.Exec(strings.Join(rows, "; "))
-		}
+		g.createTables(t, db)
 		if db.Kind == app.Postgres { // It would take the tables for large, and compile each plan.
 			db.Exec("ANALYZE " + strings.Join(generatedTables, ", "))
 		}
