@@ -24,7 +24,7 @@ const (
 )
 
 // maxRequestSteps bounds the analysis of all statements of a request.
-const maxRequestSteps = 2_000_000
+const maxRequestSteps = 1_000_000
 
 // draft gathers what the statements of one request depend on.
 type draft struct {
