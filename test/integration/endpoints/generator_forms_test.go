@@ -138,7 +138,7 @@ func (g *generator) ormCondition(own []string, depth int) string {
 	alias, column := pick(g, own...), g.column(own)
 	inner := func() string { return g.simple("%s."+pick(g, integerColumns...), nil, nil, -1) }
 	text := "{" + pick(g, spellings...) + "}"
-	switch form := g.IntN(9); {
+	switch form := g.IntN(10); {
 	case form == 0 && depth > 0:
 		union := inner() + pick(g, " UNION ", " UNION ALL ", " EXCEPT ") + inner()
 		if g.kind != app.MySQL {
@@ -147,6 +147,11 @@ func (g *generator) ormCondition(own []string, depth int) string {
 		return column + " IN (" + union + ")"
 	case form == 1 && depth > 0:
 		return column + " = (" + inner() + " ORDER BY 1 LIMIT 1)"
+	case form == 8 && depth > 0: // A row with another value may displace the first one.
+		table, first := g.table()
+		const format = "(%[1]s = (SELECT %[2]s.x FROM %[3]s AS %[2]s ORDER BY %[2]s.y, %[2]s.id LIMIT 1) " +
+			"AND %[1]s IN (0, 1, 2, 3, 4))"
+		return fmt.Sprintf(format, column, first, table)
 	case form <= 3 && g.tableOf[alias] != "":
 		flag := fmt.Sprintf(pick(g, "%s.b", "NOT %s.b", "%s.b = TRUE", "%s.b = {false}", "%s.b = {true}"), alias)
 		return "(" + flag + pick(g, "", " OR "+column+" = "+g.param(), " AND "+column+" = "+g.param()) + ")"
@@ -160,7 +165,7 @@ func (g *generator) ormCondition(own []string, depth int) string {
 	case form == 5 && g.kind == app.Postgres:
 		return fmt.Sprintf("%s = ANY({%s,%s})", column, g.cell(), g.cell())
 	case form == 6 && g.kind == app.Postgres:
-		return alias + ".s = " + text + "::varchar(3)"
+		return alias + ".s = " + pick(g, text, "{reddish}") + "::varchar(3)"
 	case form == 7:
 		return fmt.Sprintf("%[1]s(%s.s) = %[1]s(%[3]s)", pick(g, "lower", "upper"), alias, text)
 	}
