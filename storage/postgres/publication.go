@@ -17,8 +17,8 @@ import (
 const (
 	// coverFor is how long Table tries to get the lock for adding a table to the publication.
 	coverFor = 30 * time.Second
-	// writerWait is how long that lock may make writers wait. If their own transactions take longer,
-	// it could never be had in that time, and so gets up to longestWriterWait.
+	// writerWait is how long that lock may make writers wait. Behind longer transactions it would
+	// never be granted in that time, so it then waits for up to longestWriterWait.
 	writerWait        = 100 * time.Millisecond
 	longestWriterWait = time.Second
 )
