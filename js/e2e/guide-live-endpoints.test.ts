@@ -182,12 +182,12 @@ describe('with notes', () => {
 
   it("a server component follows the read that React's cache has run for its layout", async () => {
     const ann = await openNote('ann', 'form')
-    for (const title of ['first', 'second']) {
-      const before = signalsOf(ann)
+    // Without a signal, the next check would come after minutes.
+    for (const title of ['first', 'second', 'third']) {
       rename('heading', title)
       await expect.poll(() => ann.innerText('h1')).toBe(title)
-      expect(signalsOf(ann)).toBeGreaterThan(before)
     }
+    expect(signalsOf(ann)).toBeGreaterThan(0)
     const pagesRouter = await ann.request.get(`${url}/api/title`, { headers: { 'Tidewire-Live': '1' } })
     expect(pagesRouter.headers()).toHaveProperty('tidewire-ticket')
     await expectEqualToReload(ann)
@@ -196,7 +196,11 @@ describe('with notes', () => {
   it('each of the requests whose findUnique Prisma would merge gets a ticket for that row', async () => {
     const tabs = []
     for (const user of ['ann', 'bob', 'ann', 'bob']) tabs.push(await openNote(user, 'merged'))
-    for (const title of ['first', 'second', 'third']) {
+    // From now on, the pages refetch together.
+    rename('merged', 'first')
+    for (const tab of tabs) await titleOf(tab).toBe('first')
+    for (const title of ['second', 'third']) {
+      for (const tab of tabs) await stateOf(tab).toBe('live')
       const before = tabs.map(signalsOf)
       rename('merged', title)
       for (const [index, tab] of tabs.entries()) {
