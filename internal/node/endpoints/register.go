@@ -39,19 +39,21 @@ type request struct {
 	received  time.Time
 	route     string
 	databases string // its [databaseHeader]
-	// form is a hash of the statements and of the number of their values. Requests with the same
-	// form have the same findings until the database changes.
+	// form is a hash of the databases, the statements and the number of their values. Requests with
+	// the same form have the same findings until the schema changes.
 	form uint32
 }
 
-// identify sets the route and the form of a request.
-func (in *request) identify(header string) {
+// identify sets the route, the databases and the form of a request.
+func (in *request) identify(header http.Header) {
+	in.databases = header.Get(databaseHeader)
 	values, form := map[string]bool{}, crc32.NewIEEE()
+	_, _ = fmt.Fprint(form, in.databases)
 	for _, statement := range in.Statements {
 		count := collectTexts(statement.Params, values)
 		_, _ = fmt.Fprint(form, statement.SQL, count)
 	}
-	in.route, in.form = routeName(header, values), form.Sum32()
+	in.route, in.form = routeName(header.Get(routeHeader), values), form.Sum32()
 }
 
 // collectTexts adds the texts among some values to a set, in lower case, and counts all values.
@@ -102,8 +104,7 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	s.noteUse()
 	s.counts.tickets.Add(1)
 
-	in.identify(r.Header.Get(routeHeader))
-	in.databases = r.Header.Get(databaseHeader)
+	in.identify(r.Header)
 	s.Record.update(routeID(in.route), func(route *Route) {
 		route.Name = in.route
 		route.Tickets++
