@@ -46,8 +46,9 @@ const longName = 60
 // namedColumns returns the columns of a table that the parsed statement may read.
 func (a *analyzer) namedColumns(t *Table) Columns {
 	isNamed := func(name string) bool { return a.words[strings.ToLower(name)] }
-	if a.takesAll || a.takesRows[t.Name] || a.Gaps != nil || t.HasPolicies || isNamed("natural") ||
-		slices.ContainsFunc(systemColumns, isNamed) {
+	mayEscapeNames := isNamed("u") && isNamed("&") // PostgreSQL reads U&"\0061" as a.
+	hidesNames := mayEscapeNames || isNamed("natural") || slices.ContainsFunc(systemColumns, isNamed)
+	if hidesNames || a.takesAll || a.takesRows[t.Name] || a.Gaps != nil || t.HasPolicies {
 		return AllColumns
 	}
 	var named, others []Columns

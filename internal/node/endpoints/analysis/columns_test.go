@@ -56,6 +56,7 @@ func TestTheColumnsThatAStatementReads(t *testing.T) {
 		`select id from teams where (id, 1, 2) in (select * from tasks)`:        "*",
 		`select id from teams where (id, plan_id) in (select * from tasks)`:     "*",
 		`select id from tasks natural join teams`:                               "*",
+		`select U&"t\0069tle" from tasks`:                                       "*",
 		`select xmin from tasks`:                                                "*",
 		`select can_see(id) from tasks`:                                         "*",
 		`update tasks set number = 1 where id = 1 returning title`:              "*",
