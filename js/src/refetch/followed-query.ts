@@ -11,8 +11,11 @@ export interface Cache {
   calling: FollowedQuery | undefined
   startAt(query: FollowedQuery, dueAt: number): number
   refetch(leader: FollowedQuery, reason: Reason): void
-  /** Returns the same object for all queries whose fetches a response has just ended alike. */
-  batchOf(exchange: Exchange, result: string): object
+  /**
+   * Returns the same object for all queries whose fetches a response has just ended alike. A query
+   * that ends later than those gets none, since it has waited for something else.
+   */
+  batchOf(exchange: Exchange, result: string): object | undefined
   onState(): void
 }
 
@@ -42,7 +45,8 @@ export class FollowedQuery implements Subject {
 
   readonly #cache: Cache
   #use: Use = 'unknown'
-  #hasPosted = false
+  /** Whether its `queryFn` has sent a POST, or has done something that is unknown. */
+  #mayWrite = false
   #hasFailed = false
 
   constructor(query: Query, cache: Cache, page: Page, intervalMs: number | undefined) {
@@ -60,7 +64,7 @@ export class FollowedQuery implements Subject {
   }
 
   get isRepeatable(): boolean {
-    return !(this.#hasPosted && isTimeless(this.query))
+    return !(this.#mayWrite && isTimeless(this.query))
   }
 
   /** Whether it can join the refetch of another query in its batch. */
@@ -157,9 +161,10 @@ export class FollowedQuery implements Subject {
       return
     }
     this.isGuessed = attempt.isGuessed
-    this.#hasPosted = attempt.hasPosted
     this.#hasFailed = coverage === 'failed'
-    this.batch = last ? this.#cache.batchOf(last, action.type) : {}
+    const batch = last && this.#cache.batchOf(last, action.type)
+    this.batch = batch ?? {}
+    this.#mayWrite = attempt.hasPosted || (!batch && this.#use === 'likely')
     if (!this.isRepeatable && !tickets.length) follower.forget()
     else if (query.state.fetchMeta?.fetchMore) follower.extended({ coverage, tickets })
     else follower.ended({ coverage, tickets, data: [attempt.dataBefore, query.state.data] })

@@ -65,8 +65,8 @@ class FollowedCache implements Cache {
   readonly #options: KeepFreshOptions
   readonly #queries = new Map<unknown, FollowedQuery>()
   readonly #stops: (() => void)[]
-  /** The latest batch of each response, by the result of its queries. */
-  readonly #batches = new WeakMap<Exchange, Map<string, object>>()
+  /** The batches of each response by the result of their queries, for as long as those end. */
+  readonly #batches = new WeakMap<Exchange, Record<string, object> | undefined>()
   #turn: { readonly members: readonly FollowedQuery[]; readonly endsAt: number } | undefined
   /** Whether a mutation has begun whose request has not been seen. */
   #expectsWrite = false
@@ -157,17 +157,17 @@ class FollowedCache implements Cache {
     for (const { attempt, follower } of members) if (!attempt) follower.forget()
   }
 
-  batchOf(exchange: Exchange, result: string): object {
+  batchOf(exchange: Exchange, result: string): object | undefined {
     if (exchange.ticket === STREAMED) return exchange
+    if (!this.#batches.has(exchange)) {
+      this.#batches.set(exchange, {})
+      setTimeout(() => this.#batches.set(exchange, undefined), GATHER_MS)
+    }
+    const batches = this.#batches.get(exchange)
+    if (!batches) return undefined
     // A batch with a failed query gets no ticket, so the others go on without that query.
-    const batches = this.#batches.get(exchange) ?? new Map<string, object>()
-    this.#batches.set(exchange, batches)
-    const known = batches.get(result)
-    if (known) return known
-    const batch = {}
-    batches.set(result, batch)
-    setTimeout(() => batches.delete(result), GATHER_MS)
-    return batch
+    batches[result] ??= {}
+    return batches[result]
   }
 
   onState(): void {

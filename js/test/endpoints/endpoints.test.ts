@@ -168,7 +168,7 @@ interface Script {
   /** Whether a statement runs before the response begins, too. */
   readonly readsFirst?: boolean
   /** The last part waits for this. */
-  readonly gate?: Promise<void>
+  readonly gate?: Promise<unknown>
 }
 
 async function* body({ status, discards, gate }: Script): AsyncGenerator<Uint8Array> {
@@ -236,9 +236,9 @@ describe.each(Object.entries(wrappers))('the wrapper for %s', (_, serve) => {
 
   it('lets a stream pass if the page allows that, and gives a whole body its ticket', async () => {
     const init = { headers: { 'Tidewire-Live': 'stream' } }
-    const gate = Promise.withResolvers<void>()
-    const streamed = await serve({ gate: gate.promise }, init)
-    gate.resolve()
+    const gate = new AbortController()
+    const streamed = await serve({ gate: once(gate.signal, 'abort') }, init)
+    gate.abort()
     expect([streamed.headers.get('tidewire-ticket'), await streamed.text(), posts]).toEqual(['stream', 'rows', []])
 
     // No pause of a busy machine may make the next body late.

@@ -337,6 +337,15 @@ describe('the safety net', () => {
     expect(queryFn).toHaveBeenCalledOnce()
   })
 
+  it('never checks a slow query of another service that never becomes stale', async () => {
+    const page = new Page()
+    const queryFn = vi.fn(() => sleep(500).then(() => 'payment'))
+    page.observe('checkout', { queryFn, staleTime: Infinity })
+    page.observe('a', { queryFn: () => page.load('a'), staleTime: Infinity })
+    await pass(MINUTE)
+    expect([queryFn.mock.calls.length, page.urls]).toEqual([1, ['a', 'a']])
+  })
+
   it("marks no slow query for a mutation's request, but polls a read by POST beside it", async () => {
     const page = new Page()
     const queryFn = vi.fn(() => sleep(100).then(() => 1))

@@ -62,7 +62,7 @@ it('costs one refetch for twenty components with one ticket', async () => {
   const site = new Site()
   const render = effects(site)
   const mutates = Array.from({ length: 20 }, () => async () => show(await request()))
-  const show = (ticket: string) => render(...mutates.map((mutate): [string, () => unknown] => [ticket, mutate]))
+  const show = (ticket: string): void => render(...mutates.map((mutate): [string, () => unknown] => [ticket, mutate]))
   show('t0')
   await pass(2000)
   site.change()
