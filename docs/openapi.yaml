@@ -345,7 +345,7 @@ paths:
                 type: object
                 required: [ticket, whole, timed]
                 properties:
-                  ticket: {type: string, maxLength: 2000}
+                  ticket: {type: string, maxLength: 1000}
                   whole: {type: array, items: {type: string}, description: The tables that are followed without a key.}
                   timed: {type: array, items: {type: string}, description: What is followed by a timer.}
                   pending:

@@ -33,7 +33,7 @@ func tryEveryRole(t *testing.T) {
 		{`^GET /v1/(key|stats|cluster|channels/x|channels/x/acks)$`, "default backend view read admin"},
 		{`^GET /v1/(channels/x/(messages|presence|events)|queries/x(/explain|/events)?|row-guards/x/x)$`, "default backend read admin"},
 		{`^GET /v1/(queries/x/results|writes)$`, "read admin"},
-		{`^GET /v1/(audit|channels|connections(/x)?|actors/x|rejections|queries|mutations|operations|nodes|samples|findings|config|documents|durable-streams)$| /v1/trace$`, "view read admin"},
+		{`^GET /v1/(audit|channels|connections(/x)?|actors/x|rejections|queries|mutations|operations|nodes|samples|findings|config|documents|durable-streams|endpoints)$| /v1/trace$`, "view read admin"},
 		{`^DELETE /v1/(channels|connections)/|^POST /v1/config/reload$|^GET /v1/profiles/`, "admin"},
 		{``, "default backend admin"},
 	}
