@@ -1,0 +1,196 @@
+//go:build unix
+
+package adapters_test
+
+import (
+	"compress/gzip"
+	"html"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var pageChecks = []check{
+	{"page", addsTheTags},
+	{"refresh", refreshesAPage},
+	{"redirect", reportsARedirect},
+	{"gzip", keepsCompression},
+	{"nonce", copiesTheNonce},
+	{"latin1", keepsTheEncoding},
+	{"etag", keepsConditionalRequests},
+	{"others", leavesOtherHTMLAlone},
+	{"writes", pausesAPageThatWrites},
+	{"session", keepsTheSession},
+}
+
+func pageOf(titles string) string {
+	return "<!doctype html><html><head><title>Café</title></head><body><p>" + titles + "</p></body></html>"
+}
+
+var (
+	scriptTag = regexp.MustCompile(`<head><script src="/_tidewire\.js" defer(?: nonce="([^"]*)")?></script>`)
+	metaTag   = regexp.MustCompile(`<meta name="tidewire" content="([^"]*)" data-url="([^"]*)"></head>`)
+)
+
+// hasTags checks that a response is a page with the two tags, and returns the script's nonce.
+func hasTags(t *testing.T, got response, page string) (nonce string) {
+	t.Helper()
+	script := scriptTag.FindStringSubmatch(got.body)
+	meta := metaTag.FindStringSubmatch(got.body)
+	if got.StatusCode != http.StatusOK || script == nil || meta == nil {
+		t.Fatalf("status %d, want a page with both tags:\n%.2000s", got.StatusCode, got.body)
+	}
+	equal(t, "the ticket in the page", meta[1], got.ticket())
+	equal(t, "data-url", meta[2], html.EscapeString(publicURL))
+	equal(t, "the rest of the page", strings.NewReplacer(script[0], "<head>", meta[0], "</head>").Replace(got.body), page)
+	return script[1]
+}
+
+func servesTheScript(t *testing.T, s *site) {
+	s.gateway.become(refusing)
+	equal(t, "status without a copy", s.once(t, "/_tidewire.js").StatusCode, http.StatusServiceUnavailable)
+	s.gateway.become(healthy)
+	got := s.script(t)
+	equal(t, "the body is Tidewire's script", got.body == s.ask(http.MethodGet, "/v1/page.js", nil).Body.String(), true)
+	equal(t, "the type is JavaScript", strings.Contains(got.Header.Get("Content-Type"), "javascript"), true)
+	equal(t, "max-age=3600", got.lists("Cache-Control", "max-age=3600"), true)
+}
+
+func addsTheTags(t *testing.T, s *site) {
+	got := s.get(t, "/page/plain?v=1")
+	equal(t, "nonce", hasTags(t, got, pageOf("a1")), "")
+	equal(t, "Tidewire-Page", s.gateway.registrationOf(t, got).header.Get("Tidewire-Page"), "1")
+	equal(t, "its own Cache-Control", got.lists("Cache-Control", "max-age=60"), true)
+	equal(t, "Vary has Tidewire-Live", got.lists("Vary", "Tidewire-Live"), true)
+
+	page := s.connect(t)
+	sid := page.watch("/page/plain?v=8")
+	s.rename(8)
+	equal(t, "signalled", page.isSignalled(sid), true)
+}
+
+func refreshesAPage(t *testing.T, s *site) {
+	got := s.get(t, "/page/plain?v=1", refresh)
+	hasTags(t, got, pageOf("a1"))
+	equal(t, "Tidewire-Page", s.gateway.registrationOf(t, got).header.Get("Tidewire-Page"), "1")
+	equal(t, "no-store", got.lists("Cache-Control", "no-store"), true)
+}
+
+func reportsARedirect(t *testing.T, s *site) {
+	got := s.get(t, "/status?v=302", refresh)
+	equal(t, "status", got.StatusCode, http.StatusNoContent)
+	equal(t, "Tidewire-Redirect", got.Header.Get("Tidewire-Redirect"), "1")
+	equal(t, "no-store", got.lists("Cache-Control", "no-store"), true)
+	equal(t, "ticket", got.ticket(), "")
+	equal(t, "status without the header", s.get(t, "/status?v=302").StatusCode, http.StatusFound)
+}
+
+func keepsCompression(t *testing.T, s *site) {
+	got := s.get(t, "/page/gzip?v=1", "Accept-Encoding: gzip, deflate, br, zstd")
+	equal(t, "Content-Encoding", got.Header.Get("Content-Encoding"), "gzip")
+	reader, err := gzip.NewReader(strings.NewReader(got.body))
+	must(t, err)
+	body, err := io.ReadAll(reader)
+	must(t, err)
+	hasTags(t, response{got.Response, string(body)}, pageOf("a1"))
+	hasTags(t, s.get(t, "/page/gzip?v=1"), pageOf("a1"))
+}
+
+func copiesTheNonce(t *testing.T, s *site) {
+	got := s.get(t, "/page/nonce?v=1")
+	equal(t, "nonce", hasTags(t, got, pageOf("a1")), "c2NyaXB0")
+	equal(t, "the policy", got.Header.Get("Content-Security-Policy"), "style-src 'nonce-c3R5bGU='; script-src 'nonce-c2NyaXB0'")
+}
+
+func keepsTheEncoding(t *testing.T, s *site) {
+	hasTags(t, s.get(t, "/page/latin1?v=1"), strings.Replace(pageOf("a1"), "é", "\xe9", 1))
+}
+
+func keepsConditionalRequests(t *testing.T, s *site) {
+	condition := "If-None-Match: " + s.get(t, "/page/etag?v=1").Header.Get("ETag")
+	unchanged := s.get(t, "/page/etag?v=1", condition)
+	equal(t, "status", unchanged.StatusCode, http.StatusNotModified)
+	equal(t, "body", unchanged.body, "")
+	hasTags(t, s.get(t, "/page/etag?v=1", condition, refresh), pageOf("a1"))
+}
+
+func leavesOtherHTMLAlone(t *testing.T, s *site) {
+	posted, err := s.try(http.MethodPost, "/page/plain?v=1")
+	must(t, err)
+	for _, c := range []struct {
+		name string
+		got  response
+		want string
+	}{
+		{"a POST", posted, pageOf("a1")},
+		{"an attachment", s.get(t, "/page/attachment?v=1"), pageOf("a1")},
+		{"a fragment", s.get(t, "/page/fragment?v=1"), "<p>a1</p>"},
+	} {
+		equal(t, "the body of "+c.name, c.got.body, c.want)
+		equal(t, "the ticket of "+c.name, c.got.ticket(), "")
+	}
+}
+
+func pausesAPageThatWrites(t *testing.T, s *site) {
+	counted := s.get(t, "/page/count?v=9")
+	hasTags(t, counted, pageOf("a9"))
+	equal(t, "the ticket of a page that counts", counted.ticket(), "paused")
+
+	seen := s.get(t, "/page/seen?v=10")
+	s.gateway.registrationOf(t, seen)
+	equal(t, "a page that writes a time is paused", seen.ticket() == "paused", false)
+}
+
+// cookieJar has the cookies of one browser, by name.
+type cookieJar map[string]string
+
+// visit sends a request with the cookies, and keeps those of the response.
+func (jar cookieJar) visit(t *testing.T, s *site, path string, headers ...string) response {
+	t.Helper()
+	var pairs []string
+	for name, value := range jar {
+		pairs = append(pairs, name+"="+value)
+	}
+	got := s.once(t, path, append(headers, "Cookie: "+strings.Join(pairs, "; "))...)
+	equal(t, "the status of "+path, got.StatusCode, http.StatusOK)
+	for _, cookie := range got.Cookies() {
+		jar[cookie.Name] = cookie.Value
+		if cookie.MaxAge < 0 {
+			delete(jar, cookie.Name)
+		}
+	}
+	return got
+}
+
+func (r response) setsCookie(name string) bool {
+	return slices.ContainsFunc(r.Cookies(), func(c *http.Cookie) bool { return c.Name == name })
+}
+
+func keepsTheSession(t *testing.T, s *site) {
+	if s.sessionCookie == "" {
+		t.Skip("the framework has no sessions")
+	}
+	jar := cookieJar{}
+	jar.visit(t, s, "/login")
+	times := func() string { return "" }
+	if s.sessionTimes != "" {
+		s.db.Exec(s.ageSessions)
+		times = func() string { return strings.Join(slices.Sorted(slices.Values(s.db.Column(s.sessionTimes))), ",") }
+	}
+	before := times()
+	for _, header := range []string{refresh, live} {
+		got := jar.visit(t, s, "/page/flash?v=1", header)
+		equal(t, header+" renews the cookie", got.setsCookie(s.sessionCookie), false)
+		equal(t, "the sessions' times after "+header, times(), before)
+	}
+
+	next := jar.visit(t, s, "/page/flash?v=1")
+	equal(t, "the next page has the message", strings.Contains(next.body, "Welcome"), true)
+	equal(t, "the next page renews the cookie", next.setsCookie(s.sessionCookie), true)
+	equal(t, "the next page renews the row", times() != before, s.sessionTimes != "")
+	equal(t, "the next page is paused", next.ticket() == "paused", false)
+	equal(t, "a later page has the message", strings.Contains(jar.visit(t, s, "/page/flash?v=1").body, "Welcome"), false)
+}
