@@ -235,8 +235,12 @@ func TestTheFixForAWholeTableIsItsMissingIndex(t *testing.T) {
 		})
 		_, err := db.SQL.Exec(findings.Items[slices.IndexFunc(findings.Items, hasIndexFix)].Fix)
 		check(t, err)
-		testenv.Eventually(t, "a key, and no finding", func() bool {
-			return len(p.issue(team).Whole) == 0 && p.metric("whole_tables") == 0
-		})
+		before := p.metric("whole_tables")
+		testenv.Eventually(t, "a key", func() bool { return len(p.issue(team).Whole) == 0 })
+		// The findings for the statements of connect are not fixed, so they stay.
+		_, data := p.request(http.MethodGet, "/v1/findings", nil)
+		if strings.Contains(string(data), "CREATE INDEX") || p.metric("whole_tables") != before-1 {
+			t.Errorf("the findings are %s, want all of the %v but that of the index", data, before)
+		}
 	})
 }
