@@ -178,7 +178,7 @@ docs:
 	cd site && $(NPM) ci --no-audit --no-fund && $(NPM) run --silent build
 
 fresh: web
-	@if [ -n "$$(git status --porcelain -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist; exit 1; fi
+	@if [ -n "$$(git status --porcelain -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist internal/node/pagescript/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist internal/node/pagescript/dist; exit 1; fi
 
 # PHP comes with the browser tests, so this is a step of their stage.
 php-lint:

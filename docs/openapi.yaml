@@ -299,6 +299,17 @@ paths:
                 properties:
                   results: {type: array, items: {$ref: "#/components/schemas/Published"}}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/page.js:
+    get:
+      summary: Get the script that an adapter adds to HTML pages
+      operationId: getPageScript
+      security: []
+      responses:
+        "200":
+          description: A classic script. spec/adapters.md says how an adapter serves it.
+          content:
+            text/javascript:
+              schema: {type: string}
   /v1/tickets:
     post:
       summary: Get a ticket for the statements that a live endpoint has run
@@ -310,6 +321,10 @@ paths:
           in: header
           schema: {type: string}
           description: The route's template, or else the path of the URL. It is percent-encoded.
+        - name: Tidewire-Page
+          in: header
+          schema: {type: string}
+          description: Says that the response is an HTML page. Its ticket is `paused` if a refresh would repeat a write.
         - name: Tidewire-Database
           in: header
           schema: {type: string}
@@ -1766,7 +1781,7 @@ components:
             type: object
             properties:
               name: {type: string, description: "A table, a view, a function or a statement."}
-              followed: {type: string, enum: [key, whole, timer]}
+              followed: {type: string, enum: [key, whole, timer, paused]}
               cause: {type: string}
               fix: {type: string}
     MutationStats:

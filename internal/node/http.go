@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/forwarded"
 	"github.com/tidewire/tidewire/internal/node/channels"
+	"github.com/tidewire/tidewire/internal/node/pagescript"
 	"github.com/tidewire/tidewire/internal/node/protocol/sse"
 	"github.com/tidewire/tidewire/internal/node/queries"
 	"github.com/tidewire/tidewire/internal/node/rest"
@@ -25,6 +26,7 @@ func (n *Node) initRoutes() {
 		rest.ForAll("/healthz", n.serveHealth),
 		rest.ForAll("/readyz", n.serveReady),
 		rest.ForAll("/metrics", n.serveMetrics),
+		rest.ForAll(pagescript.Path, pagescript.Serve),
 	}
 	ofChannels := channels.HTTP{
 		Channels: n.channels, Problems: n.problems, DataBytes: n.opts.Limits.FrameBytes, Batch: n.opts.Limits.PublishBatch,

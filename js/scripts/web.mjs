@@ -99,3 +99,15 @@ await pages('internal/server/console', { tidewire: `${console}tidewire.ts`, fall
 
 const admin = path('internal/server/adminui/web/')
 await pages('internal/server/adminui', { app: `${admin}main.tsx`, style: `${admin}style.css` }, ['index.html'], withReact)
+
+// The script of server-rendered pages runs as a classic script, and nobody bundles it again.
+const pageScript = path('internal/node/pagescript/dist/page.js')
+await build({
+  ...shared,
+  entryPoints: [path('js/src/page/index.ts')],
+  outfile: pageScript,
+  format: 'iife',
+  define: { ...shared.define, 'process.env.NODE_ENV': '"production"' },
+  minifyIdentifiers: true,
+})
+await compress(pageScript, 'script')

@@ -43,6 +43,7 @@ type draft struct {
 	read    map[row.Name]*row.Table
 	names   []row.Name // as the statements have them
 	writes  []*analysis.Write
+	actions []analysis.Action
 }
 
 type draftWatch struct {
@@ -99,6 +100,7 @@ func (d *draft) addUnder(first, sql string, params []any) *analysis.Plan {
 	if plan.Write != nil {
 		d.writes = append(d.writes, plan.Write)
 	}
+	d.actions = append(d.actions, plan.Actions...)
 	watches, steps := plan.Bind(params)
 	d.steps += steps
 	for _, w := range watches {

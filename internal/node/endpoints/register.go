@@ -39,6 +39,7 @@ type request struct {
 	received  time.Time
 	route     string
 	databases string // its [databaseHeader]
+	isPage    bool   // It has the [pageHeader].
 	// form is a hash of the databases, the statements and the number of their values. Requests with
 	// the same form have the same findings until the schema changes.
 	form uint32
@@ -47,8 +48,9 @@ type request struct {
 // identify sets the route, the databases and the form of a request.
 func (in *request) identify(header http.Header) {
 	in.databases = header.Get(databaseHeader)
+	in.isPage = header.Get(pageHeader) != ""
 	values, form := map[string]bool{}, crc32.NewIEEE()
-	_, _ = fmt.Fprint(form, in.databases)
+	_, _ = fmt.Fprint(form, in.databases, in.isPage)
 	for _, statement := range in.Statements {
 		count := collectTexts(statement.Params, values)
 		_, _ = fmt.Fprint(form, statement.SQL, count)
@@ -111,6 +113,11 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	})
 
 	d := s.draftOf(in)
+	if action := d.firstAction(); in.isPage && action != nil {
+		s.pause(in, *action)
+		rest.Answer(w, response{Ticket: pausedTicket, Whole: []string{}, Timed: []string{}})
+		return
+	}
 	age := time.Duration(min(*in.AgeMs*float64(time.Millisecond), float64(fullLife)))
 	head := s.clock.ticket(age + time.Since(in.received))
 	head.route = routeID(in.route)

@@ -40,7 +40,7 @@ func (r *Route) Add(other Route) {
 // Read is a table, or something else that a request depends on.
 type Read struct {
 	Name string `json:"name"`
-	// Followed is "key", "whole" or "timer". The last two have a Cause and a Fix.
+	// Followed is "key", "whole", "timer" or "paused". All but the first have a Cause and a Fix.
 	Followed string `json:"followed"`
 	Cause    string `json:"cause,omitempty"`
 	Fix      string `json:"fix,omitempty"`

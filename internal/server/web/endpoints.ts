@@ -17,7 +17,7 @@ export interface Read {
   readonly fix?: string
 }
 
-export const FOLLOWED = { key: 'by key', whole: 'whole', timer: 'timer' }
+export const FOLLOWED = { key: 'by key', whole: 'whole', timer: 'timer', paused: 'paused' }
 
 export const NO_ROUTES =
   'No backend has received a ticket yet. Open a page of your application that reads a live endpoint.'

@@ -117,7 +117,7 @@ export class Refresher implements Page {
     for (const follower of queue.sort((a, b) => dueAt(a) - dueAt(b))) {
       const { due } = follower
       if (!due || due.at > now || !this.#shown.has(follower)) continue
-      const heldUntil = this.#heldUntil(now)
+      const heldUntil = this.#heldUntil(follower, now)
       if (heldUntil > now) {
         held.add(follower)
         nextAt = heldUntil
@@ -135,10 +135,10 @@ export class Refresher implements Page {
   }
 
   /** Returns when to try again, or a time that has passed if a refetch may start. */
-  #heldUntil(now: number): number {
+  #heldUntil({ subject }: Follower, now: number): number {
     if (isHidden()) return Infinity
     if (this.budget.readyAt > now) return this.budget.readyAt
-    if (!this.drafts.holdRefetch()) return now
+    if (subject.keepsText || !this.drafts.holdRefetch()) return now
     inDevelopment(() => {
       const fix = `if a refetch cannot overwrite that text, as in a chat's box, give the field the attribute ${NO_PAUSE}`
       reportMistake(`refetches wait while the focus is in a form with unsent text; ${fix}`)

@@ -17,6 +17,8 @@ export interface WhenChangedOptions extends RefreshOptions {
    * the page polls. Without it, a check runs every 5 minutes.
    */
   readonly data?: unknown
+  /** Says that `refetch` cannot overwrite unsent text, and so need not wait for that. */
+  readonly keepsText?: boolean | undefined
   /** Gets the state at first, and at each change. */
   readonly onState?: ((state: RefreshState) => void) | undefined
 }
@@ -75,6 +77,10 @@ class View implements Subject {
 
   get name(): string {
     return `the view with ${this.call.refetch.name || 'whenChanged'}()`
+  }
+
+  get keepsText(): boolean | undefined {
+    return this.call.keepsText
   }
 
   startAt(dueAt: number): number {

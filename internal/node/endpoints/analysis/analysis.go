@@ -53,6 +53,8 @@ type Plan struct {
 	ReadsClock bool
 	// Write is nil unless it inserts or updates.
 	Write *Write
+	// Actions has everything that it may write.
+	Actions []Action
 	// Calls has the names that it takes for harmless, although the application may have a function
 	// of that name.
 	Calls map[string]bool
@@ -83,6 +85,14 @@ type Write struct {
 	Name    row.Name
 	Inserts bool
 	Columns []string // those that it sets in existing rows
+}
+
+// Action is a write that a repetition of its statement would make again.
+type Action struct {
+	// Name is zero if the parser cannot tell what is written.
+	Name row.Name
+	// Columns are all that an update or an upsert sets in existing rows. Other writes have none.
+	Columns []string
 }
 
 // maxSteps bounds the work for parsing a statement, again for choosing its keys, and again for
@@ -148,11 +158,17 @@ func (a *analyzer) statement(ts terms) {
 	switch {
 	case len(ts) == 0, isControl(ts), a.isSetting(ts):
 	case ts.isQuery():
+		if ts.has(0, "with") && hasWrite(ts) {
+			a.Actions = append(a.Actions, Action{})
+		}
 		a.query(ts, nil, nil)
 	case ts.has(0, "insert", "update", "delete"):
 		a.takesAll = true // A trigger may compute what it returns from any column.
 		a.write(ts)
 	default:
+		if !ts.has(0, readingCommands...) {
+			a.Actions = append(a.Actions, Action{})
+		}
 		a.addGap(Gap{Construct: "a command other than SELECT, INSERT, UPDATE or DELETE"})
 	}
 }

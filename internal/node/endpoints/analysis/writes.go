@@ -1,11 +1,29 @@
 package analysis
 
+import "strings"
+
+// readingCommands begin statements that the parser does not follow, and that change no rows.
+var readingCommands = strings.Fields(`set reset show describe explain pragma use lock unlock declare
+	fetch move close prepare deallocate discard listen`)
+
+// hasWrite reports whether a statement that begins with WITH has a write, at any depth.
+func hasWrite(ts terms) bool {
+	for i, t := range ts {
+		isLock := ts.has(i-1, "for", "key")
+		if ts.has(i, "insert", "update", "delete", "merge") && !isLock || hasWrite(t.inner) {
+			return true
+		}
+	}
+	return false
+}
+
 // write analyzes an INSERT, an UPDATE or a DELETE. With RETURNING, it is a read too.
 func (a *analyzer) write(ts terms) {
 	statement, returning := ts.cut("returning")
 	rest := statement[1:].skip("or", "ignore", "replace", "into", "from", "only")
 	name, _ := rest.dotted()
 	if name == nil {
+		a.Actions = append(a.Actions, Action{})
 		a.giveUp()
 		return
 	}
@@ -16,6 +34,11 @@ func (a *analyzer) write(ts terms) {
 	if !ts.has(0, "delete") {
 		a.Write = &Write{Name: tableName(name), Inserts: isInsert, Columns: assigned(assignments)}
 	}
+	action := Action{Name: tableName(name)}
+	if columns := assigned(assignments); len(columns) == len(assignments.split(",")) {
+		action.Columns = columns
+	}
+	a.Actions = append(a.Actions, action)
 	switch {
 	case returning == nil:
 	case isInsert && !statement.contains("conflict", "duplicate", "ignore", "select"):

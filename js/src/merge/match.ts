@@ -1,0 +1,118 @@
+// Decides which children of two versions of an element are the same thing.
+//
+// A row must never become another record's, because the user's tick and the page's listeners would
+// go with it. So an element is known by its marks: the ids, links, actions and checkbox values in it.
+
+const ROW = 'tr,li,article'
+const MARKED = '[id],[data-id],a[href],form[action],[type=checkbox],[type=radio],[type=hidden][name$="id" i]'
+/** An element with more marks holds many records, and stays the same if the first one goes. */
+const MARKS_OF_A_RECORD = 8
+
+/** What the matching needs to know about the page. */
+export interface Hints {
+  /** Returns the form or field in an old element that the user has changed, if there is one. */
+  editedIn(old: Element): Element | undefined
+}
+
+export const isRow = (node: Node): boolean => node instanceof Element && node.matches(ROW)
+
+/** Returns, for each new child that has one, its old self. */
+export function matchChildren(oldParent: Element, newParent: Element, hints: Hints): Map<Node, ChildNode> {
+  const pairs = new Map<Node, ChildNode>()
+  const olds = new Set(oldParent.children)
+  const news = new Set(newParent.children)
+  function pair(old: Element | undefined, next: Element | undefined): void {
+    if (!old || !next || old.localName !== next.localName || !olds.has(old) || !news.has(next)) return
+    pairs.set(next, old)
+    olds.delete(old)
+    news.delete(next)
+  }
+  function pairBy(keyOf: (element: Element) => string | undefined): void {
+    if (!olds.size || !news.size) return
+    const queues = groupBy([...olds].reverse(), keyOf)
+    for (const next of news) pair(queues.get(keyOf(next))?.pop(), next)
+  }
+
+  const oldKinds = groupBy(olds, kindOf)
+  const newKinds = groupBy(news, kindOf)
+  const isPart = (one: Element) => [oldKinds, newKinds].every((kinds) => kinds.get(kindOf(one))?.length === 1)
+  pairBy((one) => one.getAttribute('id') ?? undefined)
+  // The only child of its kind is a part of the layout, whatever it holds.
+  pairBy((one) => (isPart(one) && !isRow(one) && !one.matches('form') ? kindOf(one) : undefined))
+  pairBy((one) => one.outerHTML)
+  for (const [old, next] of byMarks(olds, news)) pair(old, next)
+  for (const old of olds) pair(old, withSameForm(old, hints, news))
+  // Elements without marks can only be told apart by their order. That will not do for an edit.
+  pairBy((one) => (marksOf(one).length || hints.editedIn(one) ? undefined : kindOf(one)))
+
+  // A text goes with the element before it.
+  for (const next of newParent.childNodes) {
+    const { previousSibling } = next
+    const old = previousSibling ? pairs.get(previousSibling)?.nextSibling : oldParent.firstChild
+    if (!(next instanceof Element) && old?.nodeType === next.nodeType) pairs.set(next, old)
+  }
+  return pairs
+}
+
+function groupBy(elements: Iterable<Element>, keyOf: (element: Element) => string | undefined) {
+  const groups = new Map<string | undefined, Element[]>()
+  for (const element of elements) {
+    const key = keyOf(element)
+    const group = groups.get(key) ?? []
+    group.push(element)
+    if (key !== undefined) groups.set(key, group)
+  }
+  return groups
+}
+
+/** A field that has another name, or a checkbox that has another value, is another one. */
+function kindOf(element: Element): string {
+  const value = element.matches('[type=checkbox],[type=radio]') && element.getAttribute('value')
+  return [element.localName, ...['id', 'class', 'name'].map((name) => element.getAttribute(name)), value].join()
+}
+
+function markOf(element: Element): string {
+  return ['data-id', 'href', 'action', 'value', 'id'].map((name) => element.getAttribute(name)).find(Boolean) ?? ''
+}
+
+function marksOf(element: Element): string[] {
+  const marked = [...(element.matches(MARKED) ? [element] : []), ...element.querySelectorAll(MARKED)]
+  return [...new Set(marked.map(markOf))].filter((mark) => mark && mark !== '#')
+}
+
+/** Yields each old element with the new one that has most of the marks that only it had. */
+function* byMarks(olds: Set<Element>, news: Set<Element>): Iterable<[Element, Element]> {
+  const [oldOwners, newOwners] = [ownersOf(olds), ownersOf(news)]
+  for (const old of olds) {
+    const own = marksOf(old).filter((mark) => oldOwners.get(mark) === old)
+    const heirs = own.map((mark) => newOwners.get(mark))
+    const next = own.length > MARKS_OF_A_RECORD ? heirs[heirs.length >> 1] : heirs[0]
+    if (next && 2 * heirs.filter((heir) => heir === next).length >= own.length) yield [old, next]
+  }
+}
+
+/** Returns the element for each mark that only one of them has. */
+function ownersOf(elements: Iterable<Element>): Map<string, Element | undefined> {
+  const owners = new Map<string, Element | undefined>()
+  for (const element of elements) {
+    for (const mark of marksOf(element)) owners.set(mark, owners.has(mark) ? undefined : element)
+  }
+  return owners
+}
+
+/** Returns the only new element that has the form or field which the user has changed in an old one. */
+function withSameForm(old: Element, hints: Hints, news: Set<Element>): Element | undefined {
+  const edited = hints.editedIn(old)
+  // A field without a form says nothing about the record of its row.
+  if (!edited || (isRow(old) && !marksOf(edited).length)) return undefined
+  const key = formKeyOf(edited)
+  const hasIt = (next: Element) =>
+    [next, ...next.querySelectorAll(edited.localName)].some((one) => formKeyOf(one) === key)
+  const [only, other] = [...news].filter(hasIt)
+  return other ? undefined : only
+}
+
+function formKeyOf(form: Element): string {
+  const ids = [...form.querySelectorAll('[type=hidden][name$="id" i]')].map(markOf)
+  return [kindOf(form), form.getAttribute('action'), ids].join()
+}

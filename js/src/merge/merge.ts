@@ -1,0 +1,249 @@
+// Brings the server's changes into a page, and leaves the work of its user and its scripts alone.
+//
+// A private copy holds the server's last HTML, and each of its nodes has a twin in the page. New
+// HTML is compared with that copy, and only the differences are made on the twins. For example, a
+// menu that a script has opened stays open, because the server has not changed its class.
+import { acceptValues, editedScopes, watchEdits } from './edits.js'
+import { isRow, matchChildren } from './match.js'
+
+const KEPT = '[data-tidewire-keep],[data-turbo-permanent]'
+const FLASH = '[role=alert],[role=status],.messagelist,.messages,.flash,.alert,.notice'
+/** Only the first response has a flash message, which stays for this long. */
+export const FLASH_MS = 20_000
+
+/** Options of {@link Merge.apply}. */
+export interface MergeOptions {
+  /**
+   * Says that the server has probably changed nothing. The first differences are then taken for the
+   * work of scripts that ran before the copy was made, unless they concern texts or rows.
+   */
+  readonly isCheck?: boolean
+}
+
+/** Keeps one element of the page equal to the server's HTML, apart from forms that the user has changed. */
+export class Merge {
+  /** The visible text of the server's last version. */
+  text: string
+  /** Whether a change waits, because it concerns a form that the user has changed. */
+  isHolding = false
+  /** The elements that the last call of `apply` has added to the page. */
+  added: Element[] = []
+
+  readonly #twins = new WeakMap<Node, ChildNode>()
+  readonly #createdAt = performance.now()
+  #copy: Element
+  #isFirst = true
+  /** These are set for one call of `apply`. */
+  #edited: Element[] = []
+  #isLearning = false
+
+  /** Copies an element as it is. That should be before the page's scripts change it. */
+  constructor(live: Element) {
+    watchEdits()
+    // In a document of its own, the copy loads no images and runs no custom elements.
+    this.#copy = document.implementation.createHTMLDocument().importNode(live, true)
+    this.#link(this.#copy, live)
+    dropScripts(this.#copy)
+    this.text = textOf(this.#copy)
+  }
+
+  /** Merges a new version, which it leaves as it is. Apply it again when `isHolding` may have ended. */
+  apply(fresh: Element, { isCheck = false }: MergeOptions = {}): void {
+    const next = this.#copy.ownerDocument.importNode(fresh, true)
+    dropScripts(next)
+    this.text = textOf(next)
+    this.isHolding = false
+    this.added = []
+    this.#edited = editedScopes()
+    this.#isLearning = this.#isFirst && isCheck
+    this.#copy = this.#update(this.#copy, next) as Element
+    this.#isFirst = false
+    acceptValues(this.#edited)
+  }
+
+  #link(copy: Node, live: ChildNode): void {
+    this.#twins.set(copy, live)
+    let twin = live.firstChild
+    for (let child = copy.firstChild; child && twin; child = child.nextSibling) {
+      this.#link(child, twin)
+      twin = twin.nextSibling
+    }
+  }
+
+  #twinOf(copy: Node): ChildNode {
+    return this.#twins.get(copy) as ChildNode
+  }
+
+  #hasEdits(live: Node): boolean {
+    return this.#edited.some((scope) => live.contains(scope))
+  }
+
+  /** Makes a node's changes on its twin. Returns the version that the twin then shows. */
+  #update(old: ChildNode, next: ChildNode): ChildNode {
+    const live = this.#twinOf(old)
+    if (old.isEqualNode(next) || (old instanceof Element && old.matches(KEPT))) return old
+    if (this.#edited.includes(live as Element)) {
+      // A new token against forgery is nothing that the user waits for.
+      this.isHolding ||= textOf(old) !== textOf(next)
+      return old
+    }
+    this.#twins.set(next, live)
+    if (old instanceof Element && next instanceof Element) {
+      if (!this.#isLearning) updateAttributes(live as Element, old, next)
+      const isDrawnByItself = this.#isFirst && next.localName.includes('-') && !next.firstElementChild
+      if (!isDrawnByItself || !old.firstElementChild) this.#updateChildren(old, next)
+      if (!this.#isLearning) updateValue(live, old, next)
+    } else {
+      live.nodeValue = next.nodeValue
+    }
+    return next
+  }
+
+  #updateChildren(oldParent: Element, newParent: Element): void {
+    const live = this.#twinOf(oldParent) as Element
+    const olds = [...oldParent.childNodes]
+    if (this.#wasRewritten(olds) && !this.#hasEdits(live)) {
+      // Where a script has replaced what the server changes, the server wins.
+      if (oldParent.innerHTML === newParent.innerHTML) newParent.replaceChildren(...olds)
+      else live.replaceChildren(...[...newParent.childNodes].map((child) => this.#create(child)))
+      return
+    }
+    const pairs = matchChildren(oldParent, newParent, { editedIn: (old) => this.#editedIn(old) })
+    const places = new Map(olds.map((old, place) => [old, place]))
+    const strangers = this.#strangersIn(live, olds)
+    const matched = new Set(pairs.values())
+    const held = olds.filter((old) => !matched.has(old) && !this.#remove(old, strangers))
+
+    let previous: ChildNode | undefined
+    let lastPlace = -1
+    let hasMoved = false
+    for (const next of [...newParent.childNodes]) {
+      const old = pairs.get(next)
+      const isKnown = old && (this.#twinOf(old).isConnected || old.isEqualNode(next))
+      const shown = isKnown ? this.#update(old, next) : next
+      if (shown !== next) next.replaceWith(shown)
+      const twin = isKnown ? this.#twinOf(shown) : this.#create(next)
+      // A text moves with the element before it.
+      if (next instanceof Element) {
+        const place = (old && places.get(old)) ?? -1
+        hasMoved = !isKnown || place < lastPlace
+        lastPlace = Math.max(lastPlace, place)
+      }
+      const isPlaced = isKnown ? hasMoved && twin.parentNode === live : this.#admit(next, old, strangers)
+      if (isPlaced && !(isKnown && this.#isLearning)) place(live, twin, previous)
+      previous = childHolding(live, twin) ?? previous
+    }
+    // The copy keeps these, so that a later merge removes them.
+    newParent.append(...held)
+  }
+
+  /** Reports whether a script has replaced all that the server had put into an element. */
+  #wasRewritten(olds: readonly ChildNode[]): boolean {
+    const shown = olds.filter((old) => old instanceof Element || textOf(old))
+    return shown.length > 0 && shown.every((old) => !this.#twinOf(old).isConnected)
+  }
+
+  #editedIn(old: Element): Element | undefined {
+    const live = this.#twins.get(old)
+    if (!live || !this.#hasEdits(live)) return undefined
+    const inside = [old, ...old.querySelectorAll('form,input,textarea,select,[contenteditable]')]
+    // What a script has added has no copy, so the element stands for it.
+    return inside.find((one) => this.#edited.includes(this.#twins.get(one) as Element)) ?? old
+  }
+
+  /** Returns the children that scripts have added, as htmx and Turbo do after the user's own write. */
+  #strangersIn(live: Element, olds: readonly ChildNode[]): Set<Element> {
+    const twins = new Set(olds.map((old) => this.#twinOf(old)))
+    return new Set([...live.children].filter((child) => !twins.has(child) && !this.#hasEdits(child)))
+  }
+
+  /** Removes the twin of a node that the server no longer sends. Returns false if that has to wait. */
+  #remove(old: ChildNode, strangers: Set<Element>): boolean {
+    const twin = this.#twinOf(old)
+    if (this.#hasEdits(twin)) {
+      this.isHolding = true
+      return false
+    }
+    if (old instanceof Element) {
+      const isFlash = old.closest(FLASH) || textOf(old.querySelector(FLASH) ?? undefined) === (textOf(old) || undefined)
+      if (isFlash && performance.now() < this.#createdAt + FLASH_MS) return false
+      if (this.#isLearning && !isRow(old) && !isFlash) return true
+    }
+    if (!twin.isConnected) removeCopies(strangers, old)
+    twin.remove()
+    return true
+  }
+
+  /** Reports whether a new node goes into the page, where it replaces a script's version of it. */
+  #admit(next: ChildNode, old: ChildNode | undefined, strangers: Set<Element>): boolean {
+    if (this.#isLearning && next instanceof Element && !isRow(next)) return false
+    removeCopies(strangers, next)
+    if (old) removeCopies(strangers, old)
+    return true
+  }
+
+  #create(copy: ChildNode): ChildNode {
+    const live = document.importNode(copy, true)
+    this.#link(copy, live)
+    if (live instanceof Element) this.added.push(live)
+    return live
+  }
+}
+
+/** A refresh runs no script. Without scripting, a `noscript` has other children than in the page. */
+function dropScripts(root: Element): void {
+  for (const element of root.querySelectorAll('script,noscript')) element.remove()
+}
+
+const textOf = (node: Node | undefined): string => node?.textContent?.replace(/\s+/g, ' ').trim() ?? ''
+
+/** Removes the first of some elements that shows the same as a node. */
+function removeCopies(elements: Set<Element>, node: Node): void {
+  if (!elements.size || !(node instanceof Element)) return
+  const [id, text] = [node.getAttribute('id'), textOf(node)]
+  const isSame = (one: Element) => (id ? one.getAttribute('id') === id : text !== '' && textOf(one) === text)
+  const same = [...elements].find((one) => one.localName === node.localName && isSame(one))
+  if (!same) return
+  same.remove()
+  elements.delete(same)
+}
+
+function updateAttributes(live: Element, old: Element, next: Element): void {
+  for (const name of new Set([...old.getAttributeNames(), ...next.getAttributeNames()])) {
+    const attribute = next.getAttributeNode(name)
+    if (old.getAttribute(name) === next.getAttribute(name) || name === 'nonce') continue
+    if (name === 'class') {
+      live.classList.remove(...[...old.classList].filter((one) => !next.classList.contains(one)))
+      live.classList.add(...[...next.classList].filter((one) => !old.classList.contains(one)))
+    } else if (attribute) {
+      // Unlike `setAttribute`, this takes names such as `@click`.
+      live.setAttributeNode(document.importNode(attribute))
+    } else {
+      live.removeAttribute(name)
+    }
+  }
+}
+
+/** A field that has ever been edited no longer follows its default, so its value is set too. */
+function updateValue(live: Node, old: Element, next: Element): void {
+  if (!next.matches('input:not([type=file]),textarea,option')) return
+  const [field, was, is] = [live, old, next] as unknown as Record<string, unknown>[]
+  for (const name of ['value', 'checked', 'selected']) {
+    if (field && field[name] === was?.[name] && field[name] !== is?.[name]) field[name] = is?.[name]
+  }
+}
+
+/** Puts a node behind another, or first. Where the browser can, a moved one keeps its focus. */
+function place(parent: Element, node: Node, previous: Node | undefined): void {
+  const following = previous ? previous.nextSibling : parent.firstChild
+  if (node === following) return
+  if (node.isConnected && 'moveBefore' in Element.prototype) parent.moveBefore(node, following)
+  else parent.insertBefore(node, following)
+}
+
+/** Returns the child of a parent that is a node, or that a widget has wrapped around it. */
+function childHolding(parent: Node, node: Node | null): ChildNode | undefined {
+  let child = node
+  while (child && child.parentNode !== parent) child = child.parentNode
+  return (child as ChildNode | null) ?? undefined
+}

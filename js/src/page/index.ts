@@ -1,0 +1,33 @@
+// The script that an adapter adds to each page. It waits for the page's ticket, and merges what the
+// server has changed. The server embeds it, and serves it at /v1/page.js.
+import { refresherOf } from '../refetch/refresher.js'
+import { LivePage } from './live-page.js'
+
+const metaOf = () => document.querySelector<HTMLMetaElement>('meta[name=tidewire]')
+const url = metaOf()?.dataset.url
+let page: LivePage | undefined
+
+/** Begins anew with the body that a load or a visit has brought. Without a ticket, it is not live. */
+function begin(ticket: string | null | undefined): void {
+  page?.stop()
+  page = ticket && url ? new LivePage(refresherOf(url), ticket) : undefined
+}
+
+function on(types: string, listener: (event: CustomEvent) => void): void {
+  for (const type of types.split(' ')) addEventListener(type, listener as EventListener, true)
+}
+
+on('submit', () => page?.submitting(true))
+on('turbo:submit-end htmx:afterRequest', () => page?.submitting(false))
+// The field has its new value only after the event.
+on('input change reset', () => setTimeout(() => page?.edited()))
+on('turbo:render', () => begin(metaOf()?.content))
+// A visit of htmx replaces the body's children, and leaves the head with its old ticket.
+on('htmx:afterSwap', ({ detail }) => {
+  if (detail.target === document.body) begin(detail.xhr.getResponseHeader('Tidewire-Ticket'))
+})
+on('htmx:historyRestore', () => begin('none'))
+// Turbo and htmx change the address before they bring its page.
+on('popstate htmx:pushedIntoHistory htmx:replacedInHistory', () => setTimeout(() => page?.navigated()))
+Object(globalThis).navigation?.addEventListener('currententrychange', () => setTimeout(() => page?.navigated()))
+begin(metaOf()?.content)
