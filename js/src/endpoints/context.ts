@@ -22,6 +22,10 @@ export interface Context {
   pausedUntil: number
 }
 
+/** Returns the address of the server. */
+export const urlOf = ({ url }: { readonly url?: string | URL | undefined }): string =>
+  String(url || process.env.TIDEWIRE_URL || 'http://127.0.0.1:8080')
+
 /**
  * Returns the context for a server. It is global, because Next.js bundles a module several times
  * and reloads it, while the application keeps the pool that an earlier copy has traced.

@@ -1,49 +1,73 @@
-import { HOLD_MS, isEventStream, LIVE, markLive, markPlain, STREAM } from './headers.js'
-import { getsTicket, type Registrar } from './registrar.js'
+import { LIVE } from './headers.js'
+import { CONDITIONS, REFRESH, SCRIPT_PATH } from './pages.js'
+import type { Recording, Witness } from './recording.js'
+import { type Adapter, Treatment } from './treatment.js'
 
-/** Runs a fetch handler by `respond`, and adds a ticket if the request asks for one. */
+/** Runs a fetch handler by `respond`, and adds a ticket if the request asks for one or gets a page. */
 export async function serveFetch(
-  registrar: Registrar,
+  adapter: Adapter,
   request: Request,
   respond: () => Response | Promise<Response>,
 ): Promise<Response> {
   if (request.method !== 'GET') return respond()
-  if (!request.headers.has(LIVE)) {
-    return registrar.witness(async (witness) => {
-      const response = await respond()
-      return witness.hasSeen ? plain(response) : response
-    })
-  }
-  return registrar.recordApart(async (recording) => {
+  const { pathname } = new URL(request.url)
+  if (adapter.pages && pathname === SCRIPT_PATH) return adapter.pages.script()
+  if (adapter.skips(pathname)) return respond()
+  const live = request.headers.get(LIVE) ?? undefined
+  if (live === REFRESH) dropConditions(request)
+
+  async function serve(recorder: Recording | Witness): Promise<Response> {
+    const treatment = new Treatment(adapter, live, recorder)
     try {
-      const response = await respond()
-      if (!getsTicket(response.status) || isEventStream(response.headers)) return response
-      // Statements may run until the body is complete.
-      const mayStream = request.headers.get(LIVE) === STREAM
-      const body = response.body && (mayStream ? await readBriefly(response.body) : await response.arrayBuffer())
-      const copy = new Response(body, response)
-      const { pathname } = new URL(request.url)
-      const isStream = body instanceof ReadableStream
-      markLive(copy.headers, isStream ? STREAM : await registrar.ticketOfResponse(recording, copy.status, pathname))
-      return copy
+      return await treat(treatment, await respond(), pathname)
     } finally {
-      recording.close()
+      treatment.close()
     }
-  })
+  }
+  return live !== undefined || adapter.pages ? adapter.registrar.recordApart(serve) : adapter.registrar.witness(serve)
+}
+
+function dropConditions({ headers }: Request): void {
+  try {
+    for (const name of CONDITIONS) headers.delete(name)
+  } catch {
+    // Some runtimes make these immutable. The browser then gives the script its own copy of the page.
+  }
+}
+
+async function treat(treatment: Treatment, response: Response, route: string): Promise<Response> {
+  const { status, statusText } = response
+  const holdMs = treatment.holdMs(status, response.headers)
+  if (!holdMs && treatment.ignores(status)) return response
+  // The headers of a response from `fetch` are immutable.
+  const headers = new Headers(response.headers)
+  // Statements may run until the body is complete.
+  const body = holdMs && response.body ? await readWithin(response.body, holdMs) : response.body
+  if (!holdMs || body instanceof ReadableStream) {
+    const passed = treatment.pass(status, headers)
+    return new Response(passed === 204 ? null : body, { status: passed, statusText, headers })
+  }
+  const page = await treatment.complete(status, headers, body ?? new Uint8Array(), route)
+  return new Response(page ?? body, { status, statusText, headers })
 }
 
 /** Returns all of a body if it is complete in time, and otherwise a stream of it. */
-async function readBriefly(body: NonNullable<Response['body']>): Promise<Uint8Array<ArrayBuffer> | ReadableStream> {
+async function readWithin(
+  body: NonNullable<Response['body']>,
+  ms: number,
+): Promise<Uint8Array<ArrayBuffer> | ReadableStream> {
+  const readAll = async (all: ReadableStream) => new Uint8Array(await new Response(all).arrayBuffer())
+  if (ms === Infinity) return readAll(body)
   const [probe, whole] = body.tee()
   const reader = probe.getReader()
-  const endsAt = Date.now() + HOLD_MS
+  const endsAt = Date.now() + ms
   let isLate = false
   function giveUp(): void {
     isLate = true
     // This ends the pending read. The promise settles only when the other branch has ended too.
     reader.cancel().catch(() => {})
   }
-  const timer = setTimeout(giveUp, HOLD_MS)
+  const timer = setTimeout(giveUp, ms)
   try {
     for (let chunks = 0; !(await reader.read()).done; chunks++) {
       // A source that never waits would keep the timer from running.
@@ -52,18 +76,5 @@ async function readBriefly(body: NonNullable<Response['body']>): Promise<Uint8Ar
   } finally {
     clearTimeout(timer)
   }
-  return isLate ? whole : new Uint8Array(await new Response(whole).arrayBuffer())
-}
-
-function plain(response: Response): Response {
-  if (!getsTicket(response.status)) return response
-  try {
-    markPlain(response.headers)
-    return response
-  } catch {
-    // The headers of a response from `fetch` are immutable.
-    const copy = new Response(response.body, response)
-    markPlain(copy.headers)
-    return copy
-  }
+  return isLate ? whole : readAll(whole)
 }

@@ -1,18 +1,26 @@
 /** The backend's side of live endpoints: tells Tidewire which statements a request has run. */
-import { contextOf, recordersOf } from './context.js'
+import { contextOf, recordersOf, urlOf } from './context.js'
 import { serveFetch } from './fetch.js'
 import { type IncomingRequest, type OutgoingResponse, serveNode } from './node.js'
+import { Pages } from './pages.js'
 import { Registrar } from './registrar.js'
 import { Tracer } from './tracer.js'
+import type { Adapter } from './treatment.js'
 
 export type { IncomingRequest, OutgoingResponse }
 
-/** Options of {@link liveEndpoints}. A build may lack `url` and `key`; pages poll without them. */
+/** Options of {@link liveEndpoints}. A build may lack the key; pages poll without it. */
 export interface LiveEndpointsOptions {
-  /** The address of Tidewire, such as `http://127.0.0.1:8080`. */
-  readonly url: string | URL | undefined
-  /** One of the server's `backend_keys`. */
-  readonly key: string | undefined
+  /** The address of Tidewire. Default: `TIDEWIRE_URL`, or `http://127.0.0.1:8080`. */
+  readonly url?: string | URL | undefined
+  /** One of the server's `backend_keys`. Default: `TIDEWIRE_KEY`. */
+  readonly key?: string | undefined
+  /** Makes HTML pages live too, by adding a script to them. */
+  readonly pages?: boolean | undefined
+  /** Where that script reaches Tidewire. Default: `TIDEWIRE_PUBLIC_URL`, or `url`. */
+  readonly publicUrl?: string | undefined
+  /** Prefixes of the paths whose requests are left alone. */
+  readonly skip?: readonly string[] | undefined
   /** How long a response waits for its ticket. Default 250. */
   readonly timeoutMs?: number | undefined
 }
@@ -54,9 +62,16 @@ export interface LiveEndpoints {
 }
 
 /** Returns the wrappers that make a backend's reads live. Tidewire's failure never fails them. */
-export function liveEndpoints({ url = '', key = '', timeoutMs = 250 }: LiveEndpointsOptions): LiveEndpoints {
-  const context = contextOf(String(url))
+export function liveEndpoints(options: LiveEndpointsOptions = {}): LiveEndpoints {
+  const { key = process.env.TIDEWIRE_KEY ?? '', timeoutMs = 250, skip = [] } = options
+  const url = urlOf(options)
+  const context = contextOf(url)
   const registrar = new Registrar(context, { url, key, timeoutMs })
+  const adapter: Adapter = {
+    registrar,
+    pages: options.pages ? new Pages(url, options.publicUrl || process.env.TIDEWIRE_PUBLIC_URL || url) : undefined,
+    skips: (path) => skip.some((prefix) => path.startsWith(prefix)),
+  }
   const tracer = new Tracer(context)
 
   function wrap(handler: (request: never, ...rest: never[]) => unknown) {
@@ -64,14 +79,14 @@ export function liveEndpoints({ url = '', key = '', timeoutMs = 250 }: LiveEndpo
       const respond = () => handler(request as never, ...(rest as never[]))
       // A framework's requests may be of another class than the global one.
       const isFetch = typeof request.headers.has === 'function'
-      if (isFetch) return serveFetch(registrar, request as Request, respond as () => Promise<Response>)
-      return serveNode(registrar, request as IncomingRequest, rest[0] as OutgoingResponse, respond)
+      if (isFetch) return serveFetch(adapter, request as Request, respond as () => Promise<Response>)
+      return serveNode(adapter, request as IncomingRequest, rest[0] as OutgoingResponse, respond)
     }
   }
 
   const members: Pick<LiveEndpoints, keyof LiveEndpoints> = {
-    node: (handler) => (request, response) => serveNode(registrar, request, response, () => handler(request, response)),
-    middleware: (request, response, next) => serveNode(registrar, request, response, next),
+    node: (handler) => (request, response) => serveNode(adapter, request, response, () => handler(request, response)),
+    middleware: (request, response, next) => serveNode(adapter, request, response, next),
     trace: (driver) => tracer.trace(driver),
     record: (sql, params) => tracer.record([sql, params]),
     track: (read) => registrar.track(read),

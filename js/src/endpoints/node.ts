@@ -1,7 +1,9 @@
-import { HOLD_MS, isEventStream, LIVE, markLive, markPlain, type ResponseHeaders, STREAM } from './headers.js'
+import { Buffer } from 'node:buffer'
+import { LIVE, type ResponseHeaders } from './headers.js'
 import { intercept } from './intercept.js'
-import type { Recording } from './recording.js'
-import { getsTicket, type Registrar } from './registrar.js'
+import { CONDITIONS, type Pages, REFRESH, SCRIPT_PATH } from './pages.js'
+import type { Recording, Witness } from './recording.js'
+import { type Adapter, Treatment } from './treatment.js'
 
 type HeaderValue = number | string | readonly string[]
 
@@ -19,58 +21,63 @@ export interface OutgoingResponse {
   getHeaders(): Readonly<Record<string, HeaderValue | undefined>>
   setHeader(name: string, value: HeaderValue): unknown
   removeHeader(name: string): void
+  end(body: string): unknown
   destroy(error?: Error): unknown
 }
 
-/** Runs a handler of `node:http` by `respond`, and adds a ticket if the request asks for one. */
+/** Runs a handler of `node:http` by `respond`, and adds a ticket if the request asks for one or gets a page. */
 export function serveNode<T>(
-  registrar: Registrar,
+  adapter: Adapter,
   request: IncomingRequest,
   response: OutgoingResponse,
   respond: () => T,
 ): T {
-  if (request.method !== 'GET') return respond()
-  if (request.headers[LIVE] === undefined) {
-    return registrar.witness((witness) => {
-      intercept(response, 'writeHead', (writeHead, args) => {
-        applyHead(response, args)
-        if (witness.hasSeen && getsTicket(response.statusCode)) markPlain(headersOf(response))
-        return writeHead(response.statusCode)
-      })
-      return respond()
-    })
-  }
-  return registrar.record((recording) => {
-    new HeldResponse(request, response, registrar, recording).install()
+  if (request.method !== 'GET' || adapter.skips(pathOf(request))) return respond()
+  // The result of a handler means nothing to `node:http`, and a framework only waits for it.
+  if (adapter.pages && pathOf(request) === SCRIPT_PATH) return sendScript(adapter.pages, response) as T
+  const live = request.headers[LIVE] as string | undefined
+  if (live === REFRESH) for (const name of CONDITIONS) Reflect.deleteProperty(request.headers, name)
+
+  function serve(recorder: Recording | Witness): T {
+    new HeldResponse(request, response, new Treatment(adapter, live, recorder)).install()
     return respond()
-  })
+  }
+  return live !== undefined || adapter.pages ? adapter.registrar.record(serve) : adapter.registrar.witness(serve)
+}
+
+async function sendScript(pages: Pages, response: OutgoingResponse): Promise<void> {
+  const script = await pages.script()
+  response.statusCode = script.status
+  script.headers.forEach((value, name) => void response.setHeader(name, value))
+  response.end(await script.text())
 }
 
 /**
  * Holds a response back until it has ended and its ticket has arrived:
  *
- *   open     → holding  the handler begins to write a response that gets a ticket
+ *   open     → holding  the handler begins to write a response that may get a ticket
  *   open     → passing  it begins to write any other response
- *   holding  → passing  it has not called `end` in time, and the page lets a stream pass
+ *   holding  → passing  it has not called `end` in time, so the response is a stream
  *   holding  → ended    it calls `end`
- *   ended    → passing  the ticket has arrived, and the held calls are made
+ *   ended    → passing  the ticket has arrived, and the body is sent
  *
  * To the handler, the response looks as if it had been sent.
  */
 class HeldResponse {
   readonly #request: IncomingRequest
   readonly #response: OutgoingResponse
-  readonly #registrar: Registrar
-  readonly #recording: Recording
-  readonly #held: (() => unknown)[] = []
+  readonly #treatment: Treatment
+  readonly #chunks: Uint8Array[] = []
+  /** The method that `install` replaces. */
+  readonly #write: (chunk: Uint8Array) => unknown
   #state: 'open' | 'holding' | 'ended' | 'passing' = 'open'
   #streamTimer: ReturnType<typeof setTimeout> | undefined
 
-  constructor(request: IncomingRequest, response: OutgoingResponse, registrar: Registrar, recording: Recording) {
+  constructor(request: IncomingRequest, response: OutgoingResponse, treatment: Treatment) {
     this.#request = request
     this.#response = response
-    this.#registrar = registrar
-    this.#recording = recording
+    this.#treatment = treatment
+    this.#write = Object(response).write?.bind(response)
   }
 
   install(): void {
@@ -84,65 +91,80 @@ class HeldResponse {
     intercept(response, 'write', (write, args) => {
       if (!this.#holds()) return write(...args)
       // The handler may wait for the callback, and then reuse its buffer.
-      const [chunk, encoding] = args.filter((arg) => typeof arg !== 'function')
-      const copy = chunk instanceof Uint8Array ? new Uint8Array(chunk) : chunk
-      this.#held.push(() => write(copy, encoding))
-      const callback = args.at(-1)
-      if (typeof callback === 'function') queueMicrotask(() => callback())
+      const callback = this.#keep(args)
+      if (callback) queueMicrotask(() => callback())
       return true
     })
     intercept(response, 'end', (end, args) => {
       if (!this.#holds()) return end(...args)
-      this.#held.push(() => end(...args))
-      if (this.#state === 'holding') this.#release().catch((error) => response.destroy(error))
+      if (this.#state === 'ended') return response
+      const callback = this.#keep(args)
+      this.#release((body) => end(body, callback)).catch((error) => response.destroy(error))
       return response
     })
   }
 
+  /** Copies the chunk among the arguments of `write` or `end`, and returns their callback. */
+  #keep(args: unknown[]): (() => void) | undefined {
+    const [chunk, encoding] = args.filter((arg) => typeof arg !== 'function')
+    if (chunk) this.#chunks.push(Buffer.from(chunk as string, (encoding ?? undefined) as BufferEncoding))
+    return args.find((arg) => typeof arg === 'function') as (() => void) | undefined
+  }
+
   /** Reports whether output is held. The first output decides that. */
   #holds(): boolean {
-    if (this.#state === 'open') {
-      const waits = getsTicket(this.#response.statusCode) && !isEventStream(headersOf(this.#response))
-      this.#state = waits ? 'holding' : 'passing'
-      if (waits) this.#pretend('headersSent')
-      else this.#recording.close()
-      if (waits && this.#request.headers[LIVE] === STREAM) this.#streamTimer = setTimeout(() => this.#stream(), HOLD_MS)
+    if (this.#state !== 'open') return this.#state !== 'passing'
+    const holdMs = this.#treatment.holdMs(this.#response.statusCode, headersOf(this.#response))
+    if (!holdMs) {
+      this.#pass()
+      return false
     }
-    return this.#state !== 'passing'
+    this.#state = 'holding'
+    this.#pretend('headersSent')
+    if (holdMs < Infinity) this.#streamTimer = setTimeout(() => this.#stream(), holdMs)
+    return true
+  }
+
+  #pass(): void {
+    const response = this.#response
+    response.statusCode = this.#treatment.pass(response.statusCode, headersOf(response))
+    this.#state = 'passing'
   }
 
   #stream(): void {
-    this.#recording.close()
+    Reflect.deleteProperty(this.#response, 'headersSent')
     try {
-      this.#pass(STREAM)
+      this.#pass()
+      this.#write(Buffer.concat(this.#chunks.splice(0)))
     } catch (error) {
       this.#response.destroy(error as Error)
     }
   }
 
-  async #release(): Promise<void> {
+  async #release(end: (body: Uint8Array) => unknown): Promise<void> {
     clearTimeout(this.#streamTimer)
     const response = this.#response
     const { statusCode } = response
-    const headers = response.getHeaders()
+    const headers = new Map(Object.entries(response.getHeaders()))
+    const body = Buffer.concat(this.#chunks.splice(0))
     this.#state = 'ended'
     this.#pretend('writableEnded')
-    const ticket = await this.#registrar.ticketOfResponse(this.#recording, statusCode, routeOf(this.#request))
+    const kept: ResponseHeaders = {
+      get: (name) => headers.get(name)?.toString() ?? null,
+      set: (name, value) => headers.set(name, value),
+      delete: (name) => headers.delete(name),
+      keys: () => headers.keys(),
+    }
+    const page = await this.#treatment.complete(statusCode, kept, body, routeOf(this.#request))
 
     // Node would have rejected a second response, which a handler may have begun meanwhile.
     response.statusCode = statusCode
-    for (const [name, value] of Object.entries(headers)) response.setHeader(name, value ?? '')
-    this.#pass(ticket)
-  }
-
-  /** Makes the held calls, and holds no further ones. */
-  #pass(ticket: string | null): void {
-    const response = this.#response
-    markLive(headersOf(response), ticket)
+    for (const name of Object.keys(response.getHeaders())) if (!headers.has(name)) response.removeHeader(name)
+    for (const [name, value] of headers) response.setHeader(name, value ?? '')
     this.#state = 'passing'
     Reflect.deleteProperty(response, 'headersSent')
     Reflect.deleteProperty(response, 'writableEnded')
-    for (const call of this.#held.splice(0)) call()
+    end(page ?? body)
   }
 
   #pretend(property: 'headersSent' | 'writableEnded'): void {
@@ -150,11 +172,14 @@ class HeldResponse {
   }
 }
 
+const pathOf = (request: IncomingRequest): string =>
+  String(Object(request).originalUrl ?? request.url).replace(/\?.*/s, '')
+
 /** Returns the template of Express's route, or else the request's path. */
 function routeOf(request: IncomingRequest): string {
-  const { baseUrl = '', route, originalUrl = request.url } = Object(request)
+  const { baseUrl = '', route } = Object(request)
   const isTemplate = typeof route?.path === 'string' && !route.path.includes('*')
-  return isTemplate ? `${baseUrl}${route.path}` : String(originalUrl ?? '').replace(/\?.*/s, '')
+  return isTemplate ? `${baseUrl}${route.path}` : pathOf(request)
 }
 
 /** Sets what the arguments of `writeHead` say, whose headers would replace the wrapper's. */

@@ -52,6 +52,8 @@ export class Witness implements Recorder {
  */
 export class Recording implements Recorder {
   readonly isLive = true
+  /** Whether any statement has run. */
+  hasSeen = false
   readonly #beganAt = performance.now()
   #state: 'open' | 'discarded' | 'closed' = 'open'
   /** A recording that encloses this one depends on the same statements. */
@@ -67,11 +69,13 @@ export class Recording implements Recorder {
   }
 
   add(statement: Statement): void {
+    this.hasSeen = true
     this.#outer?.add(statement)
     if (this.#state === 'open') this.#store(statement)
   }
 
   defer(read: () => Statement | undefined): void {
+    this.hasSeen = true
     this.#outer?.defer(read)
     if (this.#state !== 'open') return
     if (this.#deferred.length < MAX_DEFERRED) this.#deferred.push(read)

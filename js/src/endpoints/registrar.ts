@@ -8,6 +8,12 @@ const NO_TICKET = 'none'
 const PAUSE_MS = 5000
 const MAX_ROUTE = 300
 
+/** What the server learns about a request, beside its statements. */
+export interface Origin {
+  readonly route: string
+  readonly isPage?: boolean
+}
+
 /** Records requests, and exchanges their statements for tickets. */
 export class Registrar {
   readonly #context: Context
@@ -54,7 +60,7 @@ export class Registrar {
         const value = await read()
         const own = recording.close()
         const all = own === 'discarded' ? own : render?.read()
-        const ticket = await this.#ticketOf(all && all !== 'discarded' ? all : own, `track/${read.name}`)
+        const ticket = await this.#ticketOf(all && all !== 'discarded' ? all : own, { route: `track/${read.name}` })
         return { value, ticket }
       } catch (error) {
         // The function may have read rows that it then found to be forbidden.
@@ -67,21 +73,21 @@ export class Registrar {
   }
 
   /** Ends a recording, and returns the ticket for a response that gets one. It never rejects. */
-  ticketOfResponse(recording: Recording, status: number, route: string): Promise<string | null> {
+  ticketOfResponse(recording: Recording, status: number, origin: Origin): Promise<string | null> {
     // A batch with status 207 has a rejected part.
     if (status === 207) recording.discard()
-    return this.#ticketOf(recording.close(), route).catch(() => NO_TICKET)
+    return this.#ticketOf(recording.close(), origin).catch(() => NO_TICKET)
   }
 
   /**
    * Returns a ticket, or null if no statement has run. It rejects only with what a framework throws
    * from `fetch` to say that a page cannot be rendered ahead of time.
    */
-  async #ticketOf(recorded: Recorded | 'discarded', route: string): Promise<string | null> {
+  async #ticketOf(recorded: Recorded | 'discarded', origin: Origin): Promise<string | null> {
     if (recorded === 'discarded') return NO_TICKET
     if (!recorded.statements.length) {
       const fix = 'pass its pool to live.trace, or call live.record; Prisma needs version 7 or engineType = "client"'
-      const message = `a live request to ${route.slice(0, MAX_ROUTE)} has run no statement, so it gets no ticket: ${fix}`
+      const message = `a live request to ${origin.route.slice(0, MAX_ROUTE)} has run no statement, so it gets no ticket: ${fix}`
       warnOnce(this.#context, 'no statement', message)
       return null
     }
@@ -90,16 +96,17 @@ export class Registrar {
       warnOnce(this.#context, 'no key', message)
       return NO_TICKET
     }
-    return performance.now() < this.#context.pausedUntil ? NO_TICKET : this.#register(recorded, route)
+    return performance.now() < this.#context.pausedUntil ? NO_TICKET : this.#register(recorded, origin)
   }
 
-  async #register({ statements, databases, beganAt }: Recorded, route: string): Promise<string> {
+  async #register({ statements, databases, beganAt }: Recorded, { route, isPage }: Origin): Promise<string> {
     const { timeoutMs } = this.#server
     // The server subtracts the age from its own clock, which it reads at most a timeout from now.
     const deadline = performance.now() + timeoutMs
     const body = `{"age_ms":${Math.ceil(deadline - beganAt)},"statements":[${statements.join(',')}]}`
     const headers = {
       'tidewire-route': encodeURIComponent(route.slice(0, MAX_ROUTE)),
+      ...(isPage && { 'tidewire-page': '1' }),
       ...(databases.length > 0 && { 'tidewire-database': databases.map(encodeURIComponent).join() }),
     }
     const call = { method: 'POST', path: 'tickets', headers, body } as const
