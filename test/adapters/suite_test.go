@@ -27,7 +27,7 @@ func conform(t *testing.T, f fixture) {
 		}
 		checks := []check{{"integer", signalsByInteger}}
 		if kind == app.Postgres {
-			// The first check needs an adapter without a copy of the script. The last ends Tidewire.
+			// The first check needs an adapter without the script, and the last ends Tidewire.
 			checks = slices.Concat([]check{{"script", servesTheScript}}, checks, ticketChecks, pageChecks, f.own, failureChecks)
 		}
 		s := start(t, f, kind)
