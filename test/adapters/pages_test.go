@@ -44,7 +44,8 @@ func hasTags(t *testing.T, got response, page string) (nonce string) {
 		t.Fatalf("status %d, want a page with both tags:\n%.2000s", got.StatusCode, got.body)
 	}
 	equal(t, "the ticket in the page", meta[1], got.ticket())
-	equal(t, "data-url", meta[2], html.EscapeString(publicURL))
+	equal(t, "data-url", html.UnescapeString(meta[2]), publicURL)
+	equal(t, "data-url is escaped", meta[2] != publicURL, true)
 	equal(t, "the rest of the page", strings.NewReplacer(script[0], "<head>", meta[0], "</head>").Replace(got.body), page)
 	return script[1]
 }
@@ -147,14 +148,18 @@ func pausesAPageThatWrites(t *testing.T, s *site) {
 // cookieJar has the cookies of one browser, by name.
 type cookieJar map[string]string
 
-// visit sends a request with the cookies, and keeps those of the response.
-func (jar cookieJar) visit(t *testing.T, s *site, path string, headers ...string) response {
-	t.Helper()
+func (jar cookieJar) header() string {
 	var pairs []string
 	for name, value := range jar {
 		pairs = append(pairs, name+"="+value)
 	}
-	got := s.once(t, path, append(headers, "Cookie: "+strings.Join(pairs, "; "))...)
+	return "Cookie: " + strings.Join(pairs, "; ")
+}
+
+// visit sends a request with the cookies, and keeps those of the response.
+func (jar cookieJar) visit(t *testing.T, s *site, path string, headers ...string) response {
+	t.Helper()
+	got := s.once(t, path, append(headers, jar.header())...)
 	equal(t, "the status of "+path, got.StatusCode, http.StatusOK)
 	for _, cookie := range got.Cookies() {
 		jar[cookie.Name] = cookie.Value
@@ -173,6 +178,11 @@ func keepsTheSession(t *testing.T, s *site) {
 	if s.sessionCookie == "" {
 		t.Skip("the framework has no sessions")
 	}
+	keepsTheSessionAt(t, s, "/page/flash?v=1")
+}
+
+// keepsTheSessionAt checks the refreshes of a page that shows flash messages.
+func keepsTheSessionAt(t *testing.T, s *site, path string) {
 	jar := cookieJar{}
 	jar.visit(t, s, "/login")
 	times := func() string { return "" }
@@ -182,15 +192,15 @@ func keepsTheSession(t *testing.T, s *site) {
 	}
 	before := times()
 	for _, header := range []string{refresh, live} {
-		got := jar.visit(t, s, "/page/flash?v=1", header)
+		got := jar.visit(t, s, path, header)
 		equal(t, header+" renews the cookie", got.setsCookie(s.sessionCookie), false)
 		equal(t, "the sessions' times after "+header, times(), before)
 	}
 
-	next := jar.visit(t, s, "/page/flash?v=1")
+	next := jar.visit(t, s, path)
 	equal(t, "the next page has the message", strings.Contains(next.body, "Welcome"), true)
 	equal(t, "the next page renews the cookie", next.setsCookie(s.sessionCookie), true)
 	equal(t, "the next page renews the row", times() != before, s.sessionTimes != "")
 	equal(t, "the next page is paused", next.ticket() == "paused", false)
-	equal(t, "a later page has the message", strings.Contains(jar.visit(t, s, "/page/flash?v=1").body, "Welcome"), false)
+	equal(t, "a later page has the message", strings.Contains(jar.visit(t, s, path).body, "Welcome"), false)
 }

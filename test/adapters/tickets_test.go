@@ -45,6 +45,7 @@ func signalsOnlyFor(path string, task int) func(*testing.T, *site) {
 		}
 		page := s.connect(t)
 		sid := page.watch(path, live)
+		equal(t, "timed", strings.Join(s.gateway.registrationOf(t, s.get(t, path, live)).Timed, ", "), "")
 		s.rename(teams)
 		equal(t, "signalled by another team", page.isSignalled(sid), false)
 		s.rename(task)

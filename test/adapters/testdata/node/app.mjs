@@ -1,0 +1,103 @@
+// The fixture of Node: Express, with pg, mysql2 or node:sqlite.
+import { DatabaseSync } from 'node:sqlite'
+import { gzipSync } from 'node:zlib'
+import express from 'express'
+import mysql from 'mysql2/promise'
+import pg from 'pg'
+import { liveEndpoints } from '../../../../js/dist/endpoints/index.js'
+
+const { DATABASE_URL, PORT, TIDEWIRE_URL, TIDEWIRE_KEY, TIDEWIRE_PUBLIC_URL } = process.env
+const live = liveEndpoints({
+  url: TIDEWIRE_URL,
+  key: TIDEWIRE_KEY,
+  publicUrl: TIDEWIRE_PUBLIC_URL,
+  pages: true,
+  skip: ['/skipped'],
+})
+
+/** Returns a function that runs a statement with `$1`, `$2` and so on, and returns its rows. */
+function connect({ protocol, pathname }) {
+  const withMarks = (sql) => sql.replaceAll(/\$\d/g, '?')
+  if (protocol === 'mysql:') {
+    const pool = live.trace(mysql.createPool(DATABASE_URL))
+    return async (sql, values) => (await pool.execute(withMarks(sql), values))[0]
+  }
+  if (protocol === 'sqlite:') {
+    const database = new DatabaseSync(pathname, { timeout: 60_000 })
+    return async (sql, values) => {
+      live.record(withMarks(sql), values)
+      return database.prepare(withMarks(sql)).all(...values)
+    }
+  }
+  const pool = live.trace(new pg.Pool({ connectionString: DATABASE_URL }))
+  return async (text, values, name) => (await pool.query({ text, values, name })).rows
+}
+
+const query = connect(new URL(DATABASE_URL))
+const titles = async (condition, values, name) =>
+  (await query(`SELECT title FROM tasks WHERE ${condition}`, values, name)).map(({ title }) => title)
+const read = (team) => titles('team_id = $1', [Number(team)])
+
+const READS = {
+  team: read,
+  token: (token) => titles('token = $1', [token]),
+  list: (teams) => titles('team_id = ANY($1)', [teams.split(',').map(Number)]),
+  like: (team) => titles(`title LIKE 'a%' AND team_id = $1`, [Number(team)]),
+  prepared: (team) => titles('team_id = $1', [Number(team)], 'of_team'),
+}
+const WRITES = { count: 'views = views + 1', seen: 'seen_at = now()' }
+const PAGE_HEADERS = {
+  plain: { 'Cache-Control': 'private, max-age=60' },
+  nonce: { 'Content-Security-Policy': "style-src 'nonce-c3R5bGU='; script-src 'nonce-c2NyaXB0'" },
+  latin1: { 'Content-Type': 'text/html; charset=iso-8859-1' },
+  etag: { ETag: '"v1"' },
+  attachment: { 'Content-Disposition': 'attachment' },
+}
+
+const app = express()
+app.use(live.middleware)
+app.use(async (request, _response, next) => {
+  const member = request.get('X-Member')
+  if (member) await query('SELECT name FROM members WHERE id = $1', [Number(member)])
+  next()
+})
+
+app.get('/tasks/:by', async (request, response) => {
+  response.set('CDN-Cache-Control', 'max-age=60').json(await READS[request.params.by](request.query.v))
+})
+
+app.get(['/many', '/skipped/many'], async ({ query: { v, pad } }, response) => {
+  for (let id = 1; id <= Number(v); id++) await titles('id = $1 AND title <> $2', [id, 'x'.repeat(Number(pad))])
+  response.json([])
+})
+
+app.get('/plain', (_request, response) => response.json([]))
+
+app.get('/status', async ({ query: { v } }, response) => {
+  await read(v)
+  if (v === '302') response.location('/page/plain')
+  response.status(Number(v)).end()
+})
+
+app.get('/stream', async (request, response) => {
+  await read(request.query.v)
+  response.type('text/event-stream')
+  const timer = setInterval(() => response.write('data: 1\n\n'), 50)
+  response.on('close', () => clearInterval(timer))
+})
+
+app.all(['/page/:kind', '/skipped/page'], async (request, response) => {
+  const { kind } = request.params
+  const list = `<p>${await read(request.query.v)}</p>`
+  if (WRITES[kind]) await query(`UPDATE tasks SET ${WRITES[kind]} WHERE team_id = $1`, [Number(request.query.v)])
+  const page = `<!doctype html><html><head><title>Café</title></head><body>${list}</body></html>`
+  const body = Buffer.from(kind === 'fragment' ? list : page, kind === 'latin1' ? 'latin1' : 'utf8')
+  response.type('html').set(PAGE_HEADERS[kind] ?? {})
+  if (kind === 'gzip' && request.get('Accept-Encoding')?.includes('gzip')) {
+    response.set('Content-Encoding', 'gzip').send(gzipSync(body))
+  } else {
+    response.send(body)
+  }
+})
+
+app.listen(Number(PORT), '127.0.0.1')
