@@ -37,9 +37,9 @@ GO_STEPS = go-test go-race go-neighbours go-faults go-long-race go-long-go go-lo
 MYSQL_STEPS = go-mysql-8.4 go-mysql-8.0 go-mysql-9.6 go-mariadb
 
 .PHONY: ci lint test race neighbours mysql browser faults check format docs web fresh build clean
-.PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps binary peers nats-server
+.PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps adapter-deps binary peers nats-server
 .PHONY: go-lint go-cross go-matrix $(GO_STEPS) $(MYSQL_STEPS)
-.PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e php-lint
+.PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e php-lint python-lint
 .PHONY: demo tracker workspace bench speed compare fuzz long soak matrix vuln release release-test
 
 JS_MODULES  = js/node_modules/.installed
@@ -58,15 +58,15 @@ ci:
 
 # The stages, each with its steps. go-test tells neighbours and faults which tests are theirs.
 lint:
-	@scripts/stage $@ lint-deps format js-build js-lint fresh go-lint
+	@scripts/stage $@ lint-deps format js-build js-lint python-lint fresh go-lint
 test:
 	@scripts/stage $@ test-deps binary go-test js-bundle js-test js-server
 race:
 	@scripts/stage $@ race-deps go-race
 neighbours:
-	@scripts/stage $@ race-deps server-deps orm-deps nats-server binary go-test go-neighbours
+	@scripts/stage $@ race-deps server-deps orm-deps adapter-deps nats-server binary go-test go-neighbours
 mysql:
-	@scripts/stage $@ server-deps binary go-mysql-8.4
+	@scripts/stage $@ server-deps adapter-deps binary go-mysql-8.4
 browser:
 	@scripts/stage $@ server-deps browser-deps nats-server binary peers php-lint js-build js-package js-native e2e
 faults:
@@ -103,8 +103,10 @@ workspace: build
 	cd examples/workspace && $(NPM) ci --no-audit --no-fund && PATH="$(CURDIR):$$PATH" $(NPM) start
 
 # Debian packages and npm modules; nothing is downloaded that is there already.
-deps: lint-deps test-deps race-deps server-deps browser-deps orm-deps
+deps: lint-deps test-deps race-deps server-deps browser-deps orm-deps adapter-deps
 orm-deps: test/integration/writes/testdata/orms/node_modules/.installed
+# The fixtures of test/adapters. Those of Python install their own packages from conda-forge.
+adapter-deps: test/adapters/testdata/node/node_modules/.installed js-bundle
 lint-deps: $(ALL_MODULES)
 	scripts/install-deps perl
 test-deps: $(JS_MODULES)
@@ -180,6 +182,9 @@ docs:
 fresh: web
 	@if [ -n "$$(git status --porcelain -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist internal/node/pagescript/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist internal/node/pagescript/dist; exit 1; fi
 
+python-lint:
+	scripts/lint-python
+
 # PHP comes with the browser tests, so this is a step of their stage.
 php-lint:
 	@if command -v php >/dev/null; then for file in $$(find php -name '*.php'); do php -l $$file || exit; done; else echo "skipped: PHP's linter"; fi
@@ -219,7 +224,7 @@ long-js:
 long-browser:
 	@scripts/stage $@ long-deps nats-server binary peers centrifuge js-build js-native e2e
 long-mysql:
-	@scripts/stage $@ server-deps binary go-mariadb go-mysql-8.0 go-mysql-9.6
+	@scripts/stage $@ server-deps adapter-deps binary go-mariadb go-mysql-8.0 go-mysql-9.6
 long-cross:
 	@scripts/stage $@ go-cross
 matrix:

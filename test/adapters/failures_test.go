@@ -11,8 +11,7 @@ import (
 )
 
 var failureChecks = []check{
-	{"refusing", pausesAfterARefusal},
-	{"slow", leavesASlowServer},
+	{"refusing and slow", pausesAfterFailures},
 	{"dead", outlivesTheServer},
 }
 
@@ -41,33 +40,28 @@ func servesWithoutTickets(t *testing.T, s *site) {
 	}
 }
 
-// awaitFailures sends requests until the adapter has asked for some tickets in vain.
-func awaitFailures(t *testing.T, s *site, count int) []time.Time {
+// awaitFailure sends requests until the adapter has asked for a ticket in vain, and returns when.
+func awaitFailure(t *testing.T, s *site, c condition) time.Time {
 	t.Helper()
+	s.gateway.become(c)
 	pace := time.Tick(100 * time.Millisecond)
-	testenv.Eventually(t, "requests for tickets", func() bool {
+	testenv.Eventually(t, "a request for a ticket", func() bool {
 		<-pace
 		servesWithoutTickets(t, s)
-		return len(s.gateway.failed()) >= count
+		return len(s.gateway.failed()) > 0
 	})
-	return s.gateway.failed()
-}
-
-func pausesAfterARefusal(t *testing.T, s *site) {
-	s.gateway.become(refusing)
-	defer s.gateway.become(healthy)
-	failures := awaitFailures(t, s, 2)
-	// A busy machine can only lengthen the pause. A store may count it in whole seconds.
-	if pause := failures[1].Sub(failures[0]); pause < 4*time.Second {
-		t.Errorf("the adapter asked again after %v, want 5 s", pause)
-	}
+	return s.gateway.failed()[0]
 }
 
 // The slow server never answers, so any response shows that the adapter has a timeout.
-func leavesASlowServer(t *testing.T, s *site) {
-	s.gateway.become(slow)
+func pausesAfterFailures(t *testing.T, s *site) {
 	defer s.gateway.become(healthy)
-	awaitFailures(t, s, 1)
+	refused := awaitFailure(t, s, refusing)
+	late := awaitFailure(t, s, slow)
+	// A busy machine can only lengthen the pause. A store may count it in whole seconds.
+	if pause := late.Sub(refused); pause < 4*time.Second {
+		t.Errorf("the adapter asked again after %v, want 5 s", pause)
+	}
 }
 
 func outlivesTheServer(t *testing.T, s *site) {

@@ -1,0 +1,77 @@
+import json
+import os
+import threading
+import unittest
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from unittest.mock import patch
+
+from tidewire import ASGIMiddleware
+from tidewire._client import Client
+from tidewire._recording import Recording
+
+
+class Handler(BaseHTTPRequestHandler):
+    """Answers with the client's port as the ticket, which therefore identifies the connection."""
+
+    protocol_version = "HTTP/1.1"
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        body = self.server.answer or json.dumps({"ticket": str(self.client_address[1])}).encode()
+        self.close_connection = self.server.closes
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+
+
+class ClientTest(unittest.TestCase):
+    def setUp(self):
+        self.server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        self.server.answer = None
+        self.server.closes = False
+        threading.Thread(target=self.server.serve_forever, args=[0.01]).start()
+        self.addCleanup(self.server.server_close)
+        self.addCleanup(self.server.shutdown)
+        # No test depends on the speed of the machine.
+        self.enterContext(patch.multiple("tidewire._client", TIMEOUT_SECONDS=120, PAUSE_SECONDS=0))
+        self.enterContext(patch.dict(os.environ, TIDEWIRE_KEY=""))
+        self.url = f"http://127.0.0.1:{self.server.server_port}"
+        self.client = Client(self.url, "key", None)
+
+    def ticket(self):
+        return self.client.ticket(Recording(), "/", is_page=False)
+
+    def test_a_connection_is_used_again_but_not_by_a_forked_process(self):
+        first = self.ticket()
+        self.assertEqual(self.ticket(), first)
+        child = os.fork()
+        if child == 0:
+            os._exit(self.ticket() in (first, "none"))
+        self.assertEqual(os.waitpid(child, 0)[1], 0)
+        self.assertEqual(self.ticket(), first)
+
+    def test_a_connection_that_the_server_has_closed_is_replaced(self):
+        self.server.closes = True
+        self.assertNotIn("none", [self.ticket() for _ in range(3)])
+
+    def test_a_wrong_answer_gives_none(self):
+        for answer in [b"<html>", b"[]", b"{}", b'{"ticket":1}', b'{"ticket":"\\"><"}']:
+            self.server.answer = answer
+            self.client = Client(self.url, "key", None)
+            with self.subTest(answer), self.assertLogs("tidewire") as logs:
+                self.assertEqual([self.ticket(), self.ticket()], ["none", "none"])
+                self.assertEqual(len(logs.output), 1)
+
+    def test_a_missing_key_gives_none(self):
+        self.client = Client(self.url, None, None)
+        with self.assertLogs("tidewire") as logs:
+            self.assertEqual(self.ticket(), "none")
+        self.assertIn("TIDEWIRE_KEY", logs.output[0])
+
+    def test_a_wrong_setting_is_named(self):
+        for options, name in [
+            ({"url": "127.0.0.1:8080"}, "TIDEWIRE_URL"),
+            ({"key": "a\nb"}, "TIDEWIRE_KEY"),
+            ({"skip": "/reports"}, "skip"),
+            ({"skip": ["reports"]}, "skip"),
+        ]:
+            with self.subTest(options), self.assertRaisesRegex(ValueError, name):
+                ASGIMiddleware(None, **options)
