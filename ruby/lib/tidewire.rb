@@ -1,0 +1,27 @@
+# frozen_string_literal: true
+
+require 'rails'
+require_relative 'tidewire/client'
+require_relative 'tidewire/middleware'
+require_relative 'tidewire/page'
+require_relative 'tidewire/recording'
+require_relative 'tidewire/session_guard'
+
+# Tidewire makes pages and JSON responses live. spec/adapters.md has the rules that it follows.
+module Tidewire
+  # Returns the seconds of a clock that never jumps.
+  def self.now = Process.clock_gettime(Process::CLOCK_MONOTONIC)
+
+  # Railtie installs the adapter. Middleware reads its options, after the application's initializers.
+  class Railtie < Rails::Railtie
+    config.tidewire = ActiveSupport::OrderedOptions.new
+    config.tidewire.skip = []
+
+    initializer 'tidewire.install' do |app|
+      # The outermost middleware also sees the statements of the session.
+      app.middleware.unshift(Middleware)
+      Rack::Session::Abstract::Persisted.prepend(SessionGuard::Store)
+      ActiveSupport::Notifications.subscribe('sql.active_record') { |*, payload| Recording.current&.add(payload) }
+    end
+  end
+end

@@ -1,0 +1,107 @@
+# frozen_string_literal: true
+
+require 'erb'
+require 'json'
+require 'net/http'
+
+module Tidewire
+  # Client gets tickets and the page's script from Tidewire. Threads may share it, and its calls never
+  # raise.
+  class Client
+    # This ticket makes the page ask again after a while.
+    NO_TICKET = 'none'
+    TIMEOUT_SECONDS = 0.25
+    PAUSE_SECONDS = 5
+    SCRIPT_SECONDS = 3600
+    IDLE_SECONDS = 30
+    MAX_ROUTE = 300
+
+    def initialize(url, key)
+      @url = URI(url.chomp('/'))
+      unless @url.is_a?(URI::HTTP) && @url.host
+        raise ArgumentError, "TIDEWIRE_URL is #{url.inspect}, but must be an address such as http://127.0.0.1:8080"
+      end
+
+      @key = key
+      @paused_until = 0
+      @script_until = 0
+      # A forked worker must not use its parent's connections, so each process has its own queue.
+      @idle = Concurrent::Map.new
+    end
+
+    # Returns the ticket for a request's statements.
+    def ticket(recording, route, page:)
+      return NO_TICKET if Tidewire.now < @paused_until
+      raise 'TIDEWIRE_KEY is not set' if @key.blank?
+
+      deadline = Tidewire.now + TIMEOUT_SECONDS
+      request = Net::HTTP::Post.new("#{@url.path}/v1/tickets", ticket_headers(route, page))
+      request.body = recording.body(deadline)
+      ticket = JSON.parse(exchange(request, deadline).body)['ticket']
+      raise 'the response has no ticket' unless ticket&.match?(/\A[\w-]+\z/)
+
+      @logged = nil
+      ticket
+    rescue StandardError => e
+      @paused_until = Tidewire.now + PAUSE_SECONDS
+      log(e)
+      NO_TICKET
+    end
+
+    # Returns the page's script, or nil if Tidewire has never delivered it.
+    def script
+      return @script if Tidewire.now < @script_until
+
+      response = exchange(Net::HTTP::Get.new("#{@url.path}/v1/page.js"), Tidewire.now + 1)
+      raise 'the response is not a script' unless response.content_type&.include?('javascript')
+
+      @script = response.body
+      @script_until = Tidewire.now + SCRIPT_SECONDS
+      @script
+    rescue StandardError => e
+      @script_until = Tidewire.now + PAUSE_SECONDS if @script
+      log(e)
+      @script
+    end
+
+    private
+
+    def ticket_headers(route, page)
+      primary = Recording.primary
+      database = primary[:database] if primary[:adapter].to_s.match?(/mysql|trilogy/)
+      {
+        'Authorization' => "Bearer #{@key}",
+        'Content-Type' => 'application/json',
+        'Tidewire-Route' => ERB::Util.url_encode(route[0, MAX_ROUTE]),
+        'Tidewire-Page' => ('1' if page),
+        'Tidewire-Database' => database && ERB::Util.url_encode(database)
+      }.compact
+    end
+
+    # Returns a successful response, or raises. A late ticket could miss a change, so it is an error.
+    def exchange(request, deadline)
+      idle = @idle.compute_if_absent(Process.pid) { Concurrent::Array.new }
+      http = idle.pop || connect
+      http.read_timeout = http.write_timeout = [deadline - Tidewire.now, 0].max
+      response = http.request(request)
+      idle.push(http)
+      raise "the response has status #{response.code}" unless response.is_a?(Net::HTTPOK)
+      raise 'the response came too late' if Tidewire.now > deadline
+
+      response
+    end
+
+    # Opens a connection. The nil keeps the key away from a proxy that the environment names.
+    def connect
+      options = { open_timeout: TIMEOUT_SECONDS, keep_alive_timeout: IDLE_SECONDS, max_retries: 0 }
+      Net::HTTP.start(@url.hostname, @url.port, nil, use_ssl: @url.scheme == 'https', **options)
+    end
+
+    def log(error)
+      return if @logged == error.message
+
+      @logged = error.message
+      Rails.logger&.warn("tidewire: cannot use #{@url.host}:#{@url.port}, so pages poll: #{error.message}")
+    end
+  end
+end

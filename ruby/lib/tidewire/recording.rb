@@ -1,0 +1,102 @@
+# frozen_string_literal: true
+
+require 'json'
+require 'set'
+
+module Tidewire
+  # Recording has the statements of one request, each once.
+  class Recording
+    # The server takes a body of 1 MiB. The rest is for the members around the statements.
+    MAX_BYTES = 1_000_000
+    MAX_TEXT_BYTES = 1000
+    # The server cannot parse this statement, and so lets the ticket expire soon.
+    UNKNOWN = '{"sql":""}'
+    # The server matches this parameter with every value.
+    ANY_VALUE = {}.freeze
+    # Statements with these names neither read what a page shows nor perform an action.
+    IGNORED = /\A(SCHEMA\z|TRANSACTION\z|Solid(Cache|Cable)::|ActiveRecord::SessionStore::Session (Create|Update))/
+    # The server pauses a page that enqueues a job, so it gets this statement from any database.
+    ENQUEUE = 'SolidQueue::Job Create'
+
+    class << self
+      def current = locals[:tidewire_recording]
+
+      # Gives a recording the statements that the block runs. Rails reports an asynchronous query to
+      # the thread that uses its result.
+      def into(recording)
+        outer = current
+        locals[:tidewire_recording] = recording
+        yield
+      ensure
+        locals[:tidewire_recording] = outer
+      end
+
+      # Returns the settings of the primary database, which Tidewire follows.
+      def primary
+        @primary ||= begin
+          all = ActiveRecord::Base.configurations
+          (all.configs_for(env_name: Rails.env, name: 'primary') || all.find_db_config(Rails.env)).configuration_hash
+        end
+      end
+
+      private
+
+      # Since version 7, Rails knows whether the server runs requests in threads or in fibers.
+      def locals
+        defined?(ActiveSupport::IsolatedExecutionState) ? ActiveSupport::IsolatedExecutionState : Thread.current
+      end
+    end
+
+    def initialize
+      @began_at = Tidewire.now
+      @statements = Set.new
+      @bytes = 0
+    end
+
+    def empty? = @statements.empty?
+
+    # Adds the payload of a notification. It never raises, since that would fail the statement.
+    def add(payload)
+      name = payload[:name].to_s
+      return if IGNORED.match?(name)
+
+      source = payload[:connection].pool.db_config.configuration_hash
+      primary = Recording.primary
+      store(payload) if source[:database] == primary[:database] || name == ENQUEUE
+      # A replica has the same tables, but may still lack a change at its signal.
+      @statements << UNKNOWN if source.slice(:host, :port, :database) != primary.slice(:host, :port, :database)
+    rescue StandardError
+      @statements << UNKNOWN
+    end
+
+    # Returns the body of the request for a ticket, which the server reads before the deadline.
+    def body(deadline)
+      %({"age_ms":#{((deadline - @began_at) * 1000).ceil},"statements":[#{@statements.to_a.join(',')}]})
+    end
+
+    private
+
+    def store(payload)
+      binds = payload[:type_casted_binds]
+      binds = binds.call if binds.respond_to?(:call) # The query cache casts them only on demand.
+      json = JSON.generate({ sql: payload[:sql], params: Array(binds).map { |value| param(value) } })
+      return if @statements.include?(json)
+
+      @bytes += json.bytesize + 1
+      @statements << (@bytes <= MAX_BYTES ? json : UNKNOWN)
+    end
+
+    def param(value)
+      case value
+      when nil, true, false, Integer then value
+      when String then text?(value) ? value : ANY_VALUE
+      else ANY_VALUE
+      end
+    end
+
+    def text?(value)
+      is_binary = value.encoding == Encoding::BINARY && !value.ascii_only?
+      value.bytesize <= MAX_TEXT_BYTES && value.valid_encoding? && !is_binary
+    end
+  end
+end

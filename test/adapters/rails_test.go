@@ -1,0 +1,115 @@
+//go:build unix
+
+package adapters_test
+
+import (
+	"bufio"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
+)
+
+var rails = fixture{
+	command: func(t testing.TB, port string) []string {
+		puma := testenv.Program(t, "puma")
+		return []string{puma, "-e", "production", "-t", "5", "-b", "tcp://127.0.0.1:" + port, "testdata/rails/config.ru"}
+	},
+	schema:        "CREATE TABLE visits (id integer PRIMARY KEY)",
+	sessionCookie: "_session",
+	own: []check{
+		{"noise", leavesOutRailsOwnStatements},
+		{"databases", timesOtherDatabases},
+		{"job", pausesAPageThatEnqueues},
+		{"threads", followsOtherThreads},
+		{"policy", copiesTheNonceOfRails},
+		{"bodies", passesFilesAndEnumerators},
+		{"times", savesNoSessionForTimes},
+		{"rotation", keepsRotatedTokens},
+		{"csrf", keepsANewCSRFToken},
+	},
+}
+
+func TestRails(t *testing.T) {
+	testenv.Rare(t)
+	conform(t, rails)
+}
+
+func BenchmarkRails(b *testing.B) { measure(b, rails) }
+
+// The route reads the catalog, uses the query cache, and writes to Solid Cache and a session store.
+func leavesOutRailsOwnStatements(t *testing.T, s *site) {
+	sent := s.gateway.registrationOf(t, s.get(t, "/rails/cached?v=1"))
+	if len(sent.Statements) != 1 || !strings.Contains(sent.Statements[0].SQL, "team_id") {
+		t.Errorf("statements = %v, want only the read of tasks", sent.Statements)
+	}
+}
+
+func timesOtherDatabases(t *testing.T, s *site) {
+	for _, path := range []string{"/rails/other?v=1", "/rails/replica?v=1"} {
+		sent := s.gateway.registrationOf(t, s.get(t, path))
+		equal(t, "the timer for "+path, len(sent.Timed) > 0, true)
+		if len(sent.Statements) != 2 || !strings.Contains(sent.Statements[0].SQL, "team_id") || sent.Statements[1].SQL != "" {
+			t.Errorf("the statements of %s = %v, want the read of tasks and an unknown one", path, sent.Statements)
+		}
+	}
+}
+
+func pausesAPageThatEnqueues(t *testing.T, s *site) {
+	equal(t, "ticket", s.get(t, "/rails/enqueue?v=1").ticket(), "paused")
+}
+
+// The first route has a query with load_async, and the second uses ActionController::Live.
+func followsOtherThreads(t *testing.T, s *site) {
+	page := s.connect(t)
+	for _, path := range []string{"/rails/async?v=20", "/rails/threaded?v=20"} {
+		sid := page.watch(path)
+		s.rename(20)
+		equal(t, path+" is signalled", page.isSignalled(sid), true)
+	}
+}
+
+func copiesTheNonceOfRails(t *testing.T, s *site) {
+	got := s.get(t, "/rails/policy?v=1")
+	nonce := hasTags(t, got, pageOf("a1"))
+	equal(t, "the policy", got.Header.Get("Content-Security-Policy"), "script-src 'strict-dynamic' 'nonce-"+nonce+"'")
+}
+
+func passesFilesAndEnumerators(t *testing.T, s *site) {
+	file := s.once(t, "/rails/file?v=1", live)
+	equal(t, "the file", file.body, pageOf("a1"))
+	equal(t, "the file's ticket", file.ticket(), "")
+
+	stream, err := s.open(http.MethodGet, "/rails/endless?v=1")
+	must(t, err)
+	line, err := bufio.NewReader(stream.Body).ReadString('\n')
+	must(t, err)
+	must(t, stream.Body.Close())
+	equal(t, "the stream's first line", line, pageOf("a1")+"\n")
+}
+
+// Devise's timeout, and many that are written by hand, keep the last request's time in the session.
+func savesNoSessionForTimes(t *testing.T, s *site) {
+	jar := cookieJar{}
+	jar.visit(t, s, "/rails/touch?v=1")
+	equal(t, "a refresh renews the cookie", jar.visit(t, s, "/rails/touch?v=1", refresh).setsCookie(s.sessionCookie), false)
+}
+
+func keepsRotatedTokens(t *testing.T, s *site) {
+	jar := cookieJar{}
+	jar.visit(t, s, "/login")
+	jar.visit(t, s, "/rails/rotate?remember=second", live)
+	equal(t, "the token in a cookie", jar["remember"], "second")
+	equal(t, "what the live request sees", jar.visit(t, s, "/rails/rotate?to=third", live).body, `["third",null]`)
+	equal(t, "what the next request sees", jar.visit(t, s, "/rails/rotate").body, `["third","Welcome"]`)
+}
+
+// A refresh may bring the first form that a session has seen.
+func keepsANewCSRFToken(t *testing.T, s *site) {
+	jar := cookieJar{}
+	jar.visit(t, s, "/login")
+	token := jar.visit(t, s, "/rails/form", refresh).body
+	equal(t, "the token is valid", jar.visit(t, s, "/rails/verify?token="+url.QueryEscape(token)).body, "true")
+}
