@@ -53,7 +53,7 @@ const PROGRAMS = [
   { name: 'composer', installed: inPath('composer'), files: ['guide-laravel'] },
   { name: 'Laravel', installed: existsSync('/usr/share/php/Illuminate/autoload.php'), files: ['guide-laravel'] },
   { name: 'python3', installed: inPath('python3'), files: ['dev', 'backend-languages'] },
-  { name: 'micromamba', installed: inPath('micromamba'), files: ['live-endpoints-drivers'] },
+  { name: 'micromamba', installed: inPath('micromamba'), files: ['guide-django', 'live-endpoints-drivers'] },
   { name: 'curl', installed: inPath('curl'), files: ['dev'] },
 ]
 
