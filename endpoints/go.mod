@@ -1,0 +1,3 @@
+module github.com/tidewire/tidewire/endpoints
+
+go 1.27.0
