@@ -14,18 +14,17 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidewire/tidewire/internal/cli/dev"
 	"github.com/tidewire/tidewire/internal/cli/scaffold"
-	"github.com/tidewire/tidewire/internal/db/dburl"
 	"github.com/tidewire/tidewire/internal/server/config"
 	"github.com/tidewire/tidewire/internal/server/configfile"
 )
 
 // initCmd is `tidewire init`. It does not change the database, nor any existing file but the .env
-// of a Laravel project.
+// that an application shares with Tidewire.
 type initCmd struct {
 	Config        string            `short:"c" help:"Configuration file to create." default:"tidewire.yaml" placeholder:"FILE"`
 	Database      string            `help:"PostgreSQL or MySQL URL, or SQLite file (default: DATABASE_URL or Laravel's DB_*, also from .env)." placeholder:"URL"`
+	Live          bool              `help:"Only make existing pages live: declare nothing, and print the lines for the application."`
 	Tables        []string          `help:"Only these tables. * matches any text." placeholder:"NAME"`
 	Role          string            `help:"PostgreSQL role of signed-in users, for row-level security." default:"authenticated"`
 	AnonymousRole string            `help:"PostgreSQL role of the other users, for row-level security." default:"anon"`
@@ -38,6 +37,7 @@ type initCmd struct {
 const (
 	ownEnvFile       = ".env.tidewire" // for projects that have a .env already
 	databaseVariable = "TIDEWIRE_DATABASE"
+	laravelDatabase  = `"" # The DB_* variables name it.`
 )
 
 // newFile is a file that init creates.
@@ -62,6 +62,9 @@ func (c *initCmd) Run(ctx context.Context, p *program) error {
 	env, err := configfile.ReadEnv(p.getenv, dir, envFiles)
 	if err != nil {
 		return err
+	}
+	if c.Live {
+		return c.runLive(p, envFiles, env)
 	}
 	isLaravel := exists(filepath.Join(dir, "artisan")) && slices.Contains(envFiles, ".env")
 	secrets := newSecrets(env.Get, isLaravel)
@@ -153,12 +156,9 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 	if given == "" {
 		return &scaffold.Plan{}, "", nil
 	}
-	url, err := databaseURL(given)
+	url, err := c.urlOf(given, getenv)
 	if err != nil {
 		return nil, "", err
-	}
-	if set := getenv(databaseVariable); set != "" && set != url && !c.Print {
-		return nil, "", &usageError{errors.New(databaseVariable + " names another database and would override --database: remove it from the environment or the .env files")}
 	}
 	cfg, err := config.Decode(nil, func(string) string { return "" }, map[string]any{"database": url})
 	if err != nil {
@@ -170,7 +170,6 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 	}
 	options := scaffold.Options{Tables: c.Tables, Queries: scaffold.Queries(c.Queries), RowSecurity: security, CopyPolicies: c.CopyPolicies}
 	options.AppZone = getenv("APP_TIMEZONE")
-	_, isFile := dburl.File(string(cfg.Database))
 	plan, err := scaffold.Propose(ctx, cfg, options, p.stderr)
 	switch {
 	case err != nil:
@@ -179,15 +178,18 @@ func (c *initCmd) plan(ctx context.Context, p *program, getenv func(string) stri
 		reportPlan(p.stderr, plan)
 		return nil, "", errors.New("found no usable table: run your migrations first, and check --database and --tables")
 	case isOfLaravel:
-		return plan, `"" # The DB_* variables name it.`, nil
-	case url == getenv("DATABASE_URL"):
-		return plan, "${DATABASE_URL}", nil
-	case isFile:
-		return plan, scaffold.Literal(string(cfg.Database)), nil
-	case url != getenv(databaseVariable):
-		secrets[databaseVariable] = url
+		return plan, laravelDatabase, nil
 	}
-	return plan, "${" + databaseVariable + "}", nil
+	return plan, databaseValue(url, getenv, secrets), nil
+}
+
+// urlOf returns the URL of a given database, unless a variable would override it.
+func (c *initCmd) urlOf(given string, getenv func(string) string) (string, error) {
+	url, err := databaseURL(given)
+	if set := getenv(databaseVariable); err == nil && set != "" && set != url && !c.Print {
+		return "", &usageError{errors.New(databaseVariable + " names another database and would override --database: remove it from the environment or the .env files")}
+	}
+	return url, err
 }
 
 // supportingFiles returns the file for the secrets, if there are any, and then the JSON Schema.
@@ -260,17 +262,18 @@ func reportPlan(w io.Writer, plan *scaffold.Plan) {
 	}
 }
 
-func (c *initCmd) reportFiles(w io.Writer, plan *scaffold.Plan, files []newFile) {
+func reportWritten(w io.Writer, files []newFile) {
 	for _, f := range files {
 		if f.mode == 0o600 {
 			f.path += " (secrets: add it to .gitignore)"
 		}
 		fmt.Fprintln(w, "Wrote", f.path)
 	}
-	next := dev.CalledAs() + " dev"
-	if c.Config != configfile.Default {
-		next += " -c " + c.Config
-	}
+}
+
+func (c *initCmd) reportFiles(w io.Writer, plan *scaffold.Plan, files []newFile) {
+	reportWritten(w, files)
+	next := c.devCommand()
 	if plan.ForLaravel {
 		fmt.Fprintf(w, "\nInstall the package tidewire/laravel, set APP_URL to where Laravel is served, then run:\n\n  %s\n", next)
 		return

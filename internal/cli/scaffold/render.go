@@ -46,6 +46,15 @@ channels:
   - {pattern: "**", guard: app, presence: true}
 `
 
+// LiveYAML returns the configuration of a server that has only live endpoints.
+func LiveYAML(database string, envFiles []string) (text []byte) {
+	if envFiles != nil {
+		const envLine = "env_file: %s # keep out of version control; the environment takes precedence\n"
+		text = fmt.Appendf(text, envLine, sequence(envFiles))
+	}
+	return fmt.Appendf(text, "database: %s\nbackend_keys: [{name: app, key_env: %s}]\n", database, KeyVariable)
+}
+
 const withoutDatabase = `
 channels:
   - pattern: room.{id}
