@@ -1,102 +1,130 @@
-import { execFileSync } from 'node:child_process'
-import { join } from 'node:path'
-import type { Browser, Page as Tab } from 'playwright-core'
-import { afterAll, beforeAll, beforeEach, expect, inject, it, onTestFinished } from 'vitest'
-import { allowSlowWorker, launch } from './browser.js'
-import { Fixture } from './fixture.js'
-import { SECRET, sign } from './jwt.js'
+// The script of server-rendered pages from end to end: Express, the server, htmx and Chromium.
+import { readFileSync } from 'node:fs'
+import type { Browser, Page } from 'playwright-core'
+import postgres from 'postgres'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { liveEndpoints } from '../src/endpoints/index.js'
+import { launch, record, troubles } from './browser.js'
+import { startPostgres } from './postgres.js'
 import { DemoServer } from './server.js'
+import { startSite } from './site.js'
 
-declare const page: { add(title: string, org?: number): unknown; state(): { titles: string[] } }
+const KEY = 'backend-key-0123456789'
 
 let browser: Browser
+let database: NonNullable<Awaited<ReturnType<typeof startPostgres>>>
+let site: Awaited<ReturnType<typeof startSite>>
 let server: DemoServer
-let tab: Tab
-const database = join(inject('folder'), 'pages.db')
-const sql = (text: string) => execFileSync('sqlite3', ['-cmd', '.timeout 30000', database, text])
-const shows = (text: string) =>
-  expect.poll(async () => (await tab.locator('p, #more, #previous').allTextContents()).join(' ')).toBe(text)
+let sql: postgres.Sql
+
+const item = (title: string) => `<li>${title} <button hx-get="/hello" hx-swap="outerHTML">Greet</button></li>`
 
 beforeAll(async () => {
-  sql(`CREATE TABLE cards (id INTEGER PRIMARY KEY AUTOINCREMENT, org INTEGER DEFAULT 1, title TEXT);
-    CREATE TABLE members (org INTEGER PRIMARY KEY, who TEXT)`)
   browser = await launch()
-  server = await DemoServer.start(`
-database: sqlite:${database}
-auth: {jwt: {secret: ${SECRET}}}
-entities: [{name: card, from: cards, visible: org IN (SELECT org FROM members WHERE who = $actor.id), writable: [title, org]}]
-queries:
-  - {name: feed, entity: card, where: 'contains(title, $q)', orders: {new: id DESC, old: id}, page: {size: 2, max: 4}, guard: public}
-  - {name: board, entity: card, order: id DESC, page: {size: 1}, guard: public}
-mutations: [{name: add, entity: card, insert: {title: $title, org: $org}, guard: public}]
-`)
+  site = await startSite()
+  database = (await startPostgres()) ?? (await Promise.reject(new Error('PostgreSQL is not installed')))
+  database.sql('CREATE TABLE tasks (id serial PRIMARY KEY, team integer, title text, views integer DEFAULT 0)')
+  server = await DemoServer.start(`{database: "${database.url}", backend_keys: [{name: app, key: ${KEY}}]}`)
+  const live = liveEndpoints({ url: server.url, key: KEY, timeoutMs: 5000, pages: true })
+  sql = live.trace(postgres(database.url))
+  site.app.use(live.middleware)
+  site.app.get('/:name.js', (req, res) => {
+    res.type('js').send(readFileSync(new URL(`node_modules/${req.params.name}/dist/htmx.js`, import.meta.url)))
+  })
+  site.app.get('/hello', (_, res) => void res.send('<b>Hello</b>'))
+  site.app.get('/away', (_, res) => void res.send('<h1>Sign in</h1>'))
+  site.app.post('/add/:team', async (req, res) => {
+    await sql`insert into tasks (team, title) values (${req.params.team}, 'own')`
+    res.send(item('own'))
+  })
+  site.app.get('/:kind/:team', async (req, res) => {
+    const { kind, team } = req.params
+    const titles = (await sql`select title from tasks where team = ${team} order by id`).map(({ title }) => title)
+    if (titles.includes('secret')) return res.redirect('/away')
+    if (kind === 'counted') await sql`update tasks set views = views + 1 where team = ${team}`
+    const policy = "script-src 'nonce-abc' 'strict-dynamic'; require-trusted-types-for 'script'; trusted-types 'none'"
+    if (kind === 'strict') res.set('Content-Security-Policy', policy)
+    res.send(`<!doctype html><html><head><title>${titles.length} tasks</title>
+      ${kind.startsWith('htmx') ? `<script src="/${kind}.js"></script>` : ''}</head><body>
+      <ul>${titles.map(item).join('')}</ul><input aria-label="Note">
+      <a hx-boost="true" href="/${kind}/${Number(team) + 1}">Next</a>
+      <button hx-post="/add/${team}" hx-target="ul" hx-swap="beforeend">Add</button></body></html>`)
+  })
 })
+
 afterAll(async () => {
   await browser?.close()
+  site?.stop()
+  await sql?.end()
   await server?.stop()
-})
-beforeEach(async () => {
-  sql(`DELETE FROM cards; REPLACE INTO members VALUES (1, 'ann');
-    INSERT INTO cards (title) SELECT 'card ' || value FROM json_each('[1,2,3,4,5,6,7,8,9]')`)
-  tab = await browser.newPage()
-  await allowSlowWorker(tab)
-  return () => tab.close()
+  await database?.stop()
 })
 
-async function open(name: string, relay = 'relay/worker.ts'): Promise<void> {
-  const options = { scripts: { '/relay.js': relay }, globals: { token: sign({ sub: 'ann' }) } }
-  const fixture = await Fixture.serve(server.url, name, options)
-  onTestFinished(() => fixture.stop())
-  await tab.goto(`${fixture.url}/?previous&share`)
+const add = (team: number, title: string) => sql`insert into tasks (team, title) values (${team}, ${title})`
+const stateOf = (tab: Page) => expect.poll(() => tab.getAttribute('html', 'data-tidewire-state'))
+const shows = (tab: Page, ...titles: string[]) =>
+  expect.poll(async () => (await tab.locator('li').allInnerTexts()).map((text) => text.split(' ')[0])).toEqual(titles)
+
+async function open(path: string, state = 'live') {
+  const tab = await browser.newPage()
+  onTestFinished(() => tab.close())
+  const watched = { problems: troubles(tab), frames: record(tab) }
+  await tab.goto(`${site.url}${path}`)
+  await stateOf(tab).toBe(state)
+  return Object.assign(tab, watched)
 }
 
-/** Holds back mutations until the returned function is called. */
-async function holdWrites(): Promise<() => void> {
-  let release = () => {}
-  const released = new Promise<void>((resolve) => {
-    release = resolve
-  })
-  await tab.route(/mutations/, (route) => released.then(() => route.continue()))
-  return release
-}
-
-it('the window grows, slides both ways and stays live', async () => {
-  await open('pages.ts')
-  await shows('9 8 more')
-  for (const [button, write, rows] of [
-    ['more', '', '9 8 7 6 more'],
-    ['more', '', 'previous 7 6 5 4 more'],
-    ['more', "DELETE FROM cards WHERE title = 'card 5'", 'previous 4 3 2 1'],
-    ['previous', '', 'previous 6 4 3 2 more'],
-    ['previous', '', 'previous 8 7 6 4 more'],
-    ['previous', "INSERT INTO cards (title) VALUES ('card 10')", '10 9 8 7 more'],
-    ['oldest', '', '1 2 more'],
-    ['more', 'DELETE FROM members', ''],
-  ] as const) {
-    await tab.click(`#${button}`)
-    if (write) sql(write)
-    await shows(rows)
+it('a page under a strict policy shows changes while its user types', async () => {
+  const tab = await open('/strict/10')
+  await tab.getByLabel('Note').fill('Buy')
+  for (const title of ['a', 'b']) {
+    await add(10, title)
+    await expect.poll(() => tab.locator('li').last().innerText()).toContain(title)
   }
+  await tab.keyboard.type(' rope')
+  expect([await tab.title(), await tab.getByLabel('Note').inputValue()]).toEqual(['2 tasks', 'Buy rope'])
+  expect(tab.frames.received.map(({ type }) => type)).toContain('changed')
+  expect(tab.problems).toEqual([])
 })
 
-it('an insert under a membership rule shows at once, and is rolled back if it is rejected', async () => {
-  await open('pages.ts')
-  await shows('9 8 more')
-  const release = await holdWrites()
-  await tab.evaluate(() => void [page.add('card ours', 1), page.add('card theirs', 2), page.add('no match', 1)])
-  await shows('theirs ours more')
-  release()
-  await shows('ours 9 more')
+it.each([
+  ['htmx.org', 20],
+  ['htmx-2', 25],
+])("%s works in new rows, after the user's own write, and across visits", async (name, team) => {
+  const tab = await open(`/${name}/${team}`)
+  await add(team, 'a')
+  await tab.getByRole('button', { name: 'Greet' }).click()
+  await tab.getByText('Hello').waitFor()
+  await tab.getByRole('button', { name: 'Add' }).click()
+  await shows(tab, 'a', 'own')
+  await add(team, 'b')
+  await shows(tab, 'a', 'own', 'b')
+
+  const visit = tab.waitForResponse(`**/${team + 1}`)
+  await tab.getByText('Next').click()
+  const ticket = await (await visit).headerValue('Tidewire-Ticket')
+  await expect.poll(() => tab.frames.sent.map((frame) => frame.ticket)).toContain(ticket)
+  await add(team + 1, 'c')
+  await shows(tab, 'c')
+  await add(team, 'd')
+  await tab.goBack()
+  await shows(tab, 'a', 'own', 'b', 'd')
+  expect(tab.problems).toEqual([])
 })
 
-it('the previous client follows a paginated query under a membership rule', async () => {
-  await open('board.ts', '../testdata/previous/relay.js')
-  const titles = () => expect.poll(() => tab.evaluate(() => page.state().titles))
-  await titles().toEqual(['card 9', 'card 8'])
-  const release = await holdWrites()
-  await tab.evaluate(() => void page.add('new'))
-  await titles().toEqual(['new', 'card 9'])
-  release()
-  sql('DELETE FROM members')
-  await titles().toEqual([])
+it('a lost page reloads, unless its user has typed', async () => {
+  const [idle, typing] = [await open('/plain/30'), await open('/plain/30')]
+  await typing.getByLabel('Note').fill('mine')
+  await add(30, 'secret')
+  await idle.getByText('Sign in').waitFor()
+  await stateOf(typing).toBe('ended')
+  expect(await typing.getByLabel('Note').inputValue()).toBe('mine')
+})
+
+it('a page that writes is paused', async () => {
+  await add(40, 'a')
+  const [paused, other] = [await open('/counted/40', 'paused'), await open('/plain/40')]
+  await add(40, 'b')
+  await shows(other, 'a', 'b')
+  expect([paused.frames.sent, [...(await sql`select sum(views) from tasks`)]]).toEqual([[], [{ sum: '1' }]])
 })

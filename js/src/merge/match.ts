@@ -4,6 +4,8 @@
 // go with it. So an element is known by its marks: the ids, links, actions and checkbox values in it.
 
 const ROW = 'tr,li,article'
+export const FLASH = '[role=alert],[role=status],.messagelist,.messages,.flash,.alert,.notice'
+export const TICK = '[type=checkbox],[type=radio]'
 const MARKED = '[id],[data-id],a[href],form[action],[type=checkbox],[type=radio],[type=hidden][name$="id" i]'
 /** An element with more marks holds many records, and stays the same if the first one goes. */
 const MARKS_OF_A_RECORD = 8
@@ -40,10 +42,12 @@ export function matchChildren(oldParent: Element, newParent: Element, hints: Hin
   // The only child of its kind is a part of the layout, whatever it holds.
   pairBy((one) => (isPart(one) && !isRow(one) && !one.matches('form') ? kindOf(one) : undefined))
   pairBy((one) => one.outerHTML)
-  for (const [old, next] of byMarks(olds, news)) pair(old, next)
+  for (const [old, next] of byMarks(olds, news, hints)) pair(old, next)
   for (const old of olds) pair(old, withSameForm(old, hints, news))
   // Elements without marks can only be told apart by their order. That will not do for an edit.
-  pairBy((one) => (marksOf(one).length || hints.editedIn(one) ? undefined : kindOf(one)))
+  const isPlain = (one: Element) => !marksOf(one).length && !hints.editedIn(one)
+  pairBy((one) => (isPlain(one) ? kindOf(one) : undefined))
+  pairBy((one) => (isPlain(one) && !one.matches(`${FLASH},[name]`) ? one.localName : undefined))
 
   // A text goes with the element before it.
   for (const next of newParent.childNodes) {
@@ -52,6 +56,19 @@ export function matchChildren(oldParent: Element, newParent: Element, hints: Hin
     if (!(next instanceof Element) && old?.nodeType === next.nodeType) pairs.set(next, old)
   }
   return pairs
+}
+
+/**
+ * Reports whether an element may become another record under the user's tick. A checkbox without a
+ * value or an id belongs to the nearest marks around it.
+ */
+export function strandsTick(old: Element, next: Element, edited: Element | undefined): boolean {
+  if (!edited?.matches(TICK) || marksOf(edited).length) return false
+  let owner = edited
+  while (owner !== old && !marksOf(owner).length) owner = owner.parentElement ?? old
+  if (owner !== old) return false
+  const kept = new Set(marksOf(next))
+  return marksOf(old).some((mark) => !kept.has(mark))
 }
 
 function groupBy(elements: Iterable<Element>, keyOf: (element: Element) => string | undefined) {
@@ -67,8 +84,8 @@ function groupBy(elements: Iterable<Element>, keyOf: (element: Element) => strin
 
 /** A field that has another name, or a checkbox that has another value, is another one. */
 function kindOf(element: Element): string {
-  const value = element.matches('[type=checkbox],[type=radio]') && element.getAttribute('value')
-  return [element.localName, ...['id', 'class', 'name'].map((name) => element.getAttribute(name)), value].join()
+  const value = element.matches(TICK) && element.getAttribute('value')
+  return [element.localName, ...['id', 'class', 'name', 'role'].map((name) => element.getAttribute(name)), value].join()
 }
 
 function markOf(element: Element): string {
@@ -80,14 +97,19 @@ function marksOf(element: Element): string[] {
   return [...new Set(marked.map(markOf))].filter((mark) => mark && mark !== '#')
 }
 
-/** Yields each old element with the new one that has most of the marks that only it had. */
-function* byMarks(olds: Set<Element>, news: Set<Element>): Iterable<[Element, Element]> {
+/**
+ * Yields each old element with the new one that has most of the marks that only it had. A record with
+ * an edit needs all of them, since another record may link to the same author and the same labels.
+ */
+function* byMarks(olds: Set<Element>, news: Set<Element>, hints: Hints): Iterable<[Element, Element]> {
   const [oldOwners, newOwners] = [ownersOf(olds), ownersOf(news)]
   for (const old of olds) {
     const own = marksOf(old).filter((mark) => oldOwners.get(mark) === old)
     const heirs = own.map((mark) => newOwners.get(mark))
-    const next = own.length > MARKS_OF_A_RECORD ? heirs[heirs.length >> 1] : heirs[0]
-    if (next && 2 * heirs.filter((heir) => heir === next).length >= own.length) yield [old, next]
+    const isRecord = own.length <= MARKS_OF_A_RECORD
+    const next = heirs[isRecord ? 0 : heirs.length >> 1]
+    const needed = isRecord && hints.editedIn(old) ? own.length : (own.length + 1) / 2
+    if (next && heirs.filter((heir) => heir === next).length >= needed) yield [old, next]
   }
 }
 
@@ -103,8 +125,9 @@ function ownersOf(elements: Iterable<Element>): Map<string, Element | undefined>
 /** Returns the only new element that has the form or field which the user has changed in an old one. */
 function withSameForm(old: Element, hints: Hints, news: Set<Element>): Element | undefined {
   const edited = hints.editedIn(old)
-  // A field without a form says nothing about the record of its row.
-  if (!edited || (isRow(old) && !marksOf(edited).length)) return undefined
+  if (!edited) return undefined
+  // Without marks, a tick or the field of a row says nothing about its record.
+  if (!marksOf(edited).length && (isRow(old) || edited.matches(TICK))) return undefined
   const key = formKeyOf(edited)
   const hasIt = (next: Element) =>
     [next, ...next.querySelectorAll(edited.localName)].some((one) => formKeyOf(one) === key)

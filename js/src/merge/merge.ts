@@ -4,12 +4,16 @@
 // HTML is compared with that copy, and only the differences are made on the twins. For example, a
 // menu that a script has opened stays open, because the server has not changed its class.
 import { acceptValues, editedScopes, watchEdits } from './edits.js'
-import { isRow, matchChildren } from './match.js'
+import { FLASH, isRow, matchChildren, strandsTick, TICK } from './match.js'
 
 const KEPT = '[data-tidewire-keep],[data-turbo-permanent]'
-const FLASH = '[role=alert],[role=status],.messagelist,.messages,.flash,.alert,.notice'
 /** Only the first response has a flash message, which stays for this long. */
 export const FLASH_MS = 20_000
+
+/** The properties of a field's state, and of its default. */
+const VALUE = ['value', 'defaultValue'] as const
+const CHECKED = ['checked', 'defaultChecked'] as const
+const SELECTED = ['selected', 'defaultSelected'] as const
 
 /** Options of {@link Merge.apply}. */
 export interface MergeOptions {
@@ -82,17 +86,19 @@ export class Merge {
   #update(old: ChildNode, next: ChildNode): ChildNode {
     const live = this.#twinOf(old)
     if (old.isEqualNode(next) || (old instanceof Element && old.matches(KEPT))) return old
-    if (this.#edited.includes(live as Element)) {
+    const isTicked = old instanceof Element && strandsTick(old, next as Element, this.#editedIn(old))
+    if (isTicked || this.#edited.includes(live as Element)) {
       // A new token against forgery is nothing that the user waits for.
       this.isHolding ||= textOf(old) !== textOf(next)
       return old
     }
     this.#twins.set(next, live)
     if (old instanceof Element && next instanceof Element) {
+      const value = this.#isLearning ? undefined : newValueOf(live, old, next)
       if (!this.#isLearning) updateAttributes(live as Element, old, next)
       const isDrawnByItself = this.#isFirst && next.localName.includes('-') && !next.firstElementChild
       if (!isDrawnByItself || !old.firstElementChild) this.#updateChildren(old, next)
-      if (!this.#isLearning) updateValue(live, old, next)
+      Object.assign(live, value)
     } else {
       live.nodeValue = next.nodeValue
     }
@@ -224,13 +230,16 @@ function updateAttributes(live: Element, old: Element, next: Element): void {
   }
 }
 
-/** A field that has ever been edited no longer follows its default, so its value is set too. */
-function updateValue(live: Node, old: Element, next: Element): void {
-  if (!next.matches('input:not([type=file]),textarea,option')) return
-  const [field, was, is] = [live, old, next] as unknown as Record<string, unknown>[]
-  for (const name of ['value', 'checked', 'selected']) {
-    if (field && field[name] === was?.[name] && field[name] !== is?.[name]) field[name] = is?.[name]
-  }
+/**
+ * Returns the property that a field gets from its new default, unless a script has set another value.
+ * A field that has ever been edited would not follow its default by itself.
+ */
+function newValueOf(live: Node, old: Element, next: Element): object | undefined {
+  if (!next.matches('input:not([type=file]),textarea,option')) return undefined
+  const isTick = next.matches(TICK)
+  const [name, standard] = next.matches('option') ? SELECTED : isTick ? CHECKED : VALUE
+  const [current, was, is] = [Reflect.get(live, name), Reflect.get(old, standard), Reflect.get(next, standard)]
+  return current === was && was !== is ? { [name]: is } : undefined
 }
 
 /** Puts a node behind another, or first. Where the browser can, a moved one keeps its focus. */

@@ -3,6 +3,8 @@
 import { refresherOf } from '../refetch/refresher.js'
 import { LivePage } from './live-page.js'
 
+const TICKET = 'Tidewire-Ticket'
+const VISIT_MS = 1000
 const metaOf = () => document.querySelector<HTMLMetaElement>('meta[name=tidewire]')
 const url = metaOf()?.dataset.url
 let page: LivePage | undefined
@@ -18,16 +20,17 @@ function on(types: string, listener: (event: CustomEvent) => void): void {
 }
 
 on('submit', () => page?.submitting(true))
-on('turbo:submit-end htmx:afterRequest', () => page?.submitting(false))
+on('turbo:submit-end htmx:afterRequest htmx:after:request', () => page?.submitting(false))
 // The field has its new value only after the event.
 on('input change reset', () => setTimeout(() => page?.edited()))
 on('turbo:render', () => begin(metaOf()?.content))
-// A visit of htmx replaces the body's children, and leaves the head with its old ticket.
-on('htmx:afterSwap', ({ detail }) => {
-  if (detail.target === document.body) begin(detail.xhr.getResponseHeader('Tidewire-Ticket'))
-})
+// A visit of htmx replaces the body's children, and leaves the head with its old ticket. Versions 2
+// and 4 report that by different events.
+on('htmx:afterSwap', ({ detail: { target, xhr } }) => target === document.body && begin(xhr?.getResponseHeader(TICKET)))
+on('htmx:after:swap', ({ detail: { ctx } }) => ctx.target === document.body && begin(ctx.response?.headers.get(TICKET)))
 on('htmx:historyRestore', () => begin('none'))
-// Turbo and htmx change the address before they bring its page.
-on('popstate htmx:pushedIntoHistory htmx:replacedInHistory', () => setTimeout(() => page?.navigated()))
-Object(globalThis).navigation?.addEventListener('currententrychange', () => setTimeout(() => page?.navigated()))
+// Turbo and htmx change the address before they bring its page, so they get some time for that.
+const noteAddress = () => setTimeout(() => page?.navigated(), VISIT_MS)
+on('popstate htmx:pushedIntoHistory htmx:after:history:update', noteAddress)
+Object(globalThis).navigation?.addEventListener('currententrychange', noteAddress)
 begin(metaOf()?.content)

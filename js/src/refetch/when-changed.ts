@@ -2,6 +2,7 @@ import { inDevelopment } from '../util/development.js'
 import { report } from '../util/observable.js'
 import { createTimer } from '../util/timer.js'
 import { type Answer, type Coverage, coverageOf } from './answers.js'
+import { STREAMED } from './attempt.js'
 import { explain, Follower, INTERVAL_MS, type Reason, type RefreshState, type Subject } from './follower.js'
 import { type Refresher, type RefreshOptions, refresherOf, type SignalSource } from './refresher.js'
 import { NO_TICKET } from './signals.js'
@@ -174,8 +175,8 @@ class Views {
       view.run = undefined
       this.#refresher.noteActivity()
       view.follower.ended({
-        coverage: 'complete',
-        tickets: [{ ticket: call.ticket, after: earlier && after }],
+        coverage: call.ticket === STREAMED ? 'streamed' : 'complete',
+        tickets: call.ticket === STREAMED ? [] : [{ ticket: call.ticket, after: earlier && after }],
         data: call.data === undefined ? undefined : [before.data, call.data],
       })
     }

@@ -1,0 +1,220 @@
+// The merge of a server's new HTML into a page, in Chromium.
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { generator } from '../test/support/random.js'
+import { launch } from './browser.js'
+import { bundle } from './fixture.js'
+
+declare function load(html: string): void
+declare function refresh(html: string, isCheck?: boolean): boolean
+declare function parse(html: string): HTMLElement
+
+let browser: Browser
+let page: Page
+
+beforeAll(async () => {
+  browser = await launch()
+  page = await browser.newPage()
+  await page.addScriptTag({ content: await bundle('merge.ts'), type: 'module' })
+  await page.waitForFunction('window.load')
+})
+afterAll(() => browser?.close())
+
+const open = (html: string) => page.evaluate((one) => load(one), html)
+const merge = (html: string) => page.evaluate((one) => refresh(one), html)
+const markup = () => page.evaluate(() => document.body.innerHTML)
+const run = (script: string) => page.evaluate(`void (${script})`.replaceAll('$(', 'document.querySelector('))
+const rows = (tag: string, row: (id: number) => string) => (ids: number[]) =>
+  `<main><${tag === 'tr' ? 'table' : 'div'}>${ids.map((id) => `<${tag} class=row>${row(id)}</${tag}>\n`).join('')}</table></main>`
+
+describe("the user's input", () => {
+  it.each([
+    ['values', rows('tr', (id) => `<td><input type=checkbox name=ids value=${id}><td>task ${id}`)],
+    ['links', rows('tr', (id) => `<td><input type=checkbox><td><a href=/ann>ann</a><a href=/t/${id}>task ${id}</a>`)],
+    ['only texts', rows('li', (id) => `<input type=checkbox>task ${id}`)],
+    ['cards', rows('div', (id) => `<a href=/ann>ann</a><input type=checkbox><a href=/t/${id}>task ${id}</a>`)],
+  ])('a tick stays on its record among rows with %s', async (_, list) => {
+    for (const before of [[2], [1, 2, 3]]) {
+      for (const after of [[0, 1, 2, 3], [3, 2, 1], [2, 3], [4], [1, 4, 3], []]) {
+        const shown = await page.evaluate(
+          ([first = '', second = '']) => {
+            const idsIn = (selector: string) =>
+              [...document.querySelectorAll(selector)].map((row) => Number(row.textContent.at(-1)))
+            load(first)
+            document.querySelectorAll('input')[idsIn('.row').indexOf(2)]?.click()
+            refresh(second)
+            const ticked = idsIn('.row:has(:checked)')
+            document.querySelector<HTMLElement>(':checked')?.click()
+            refresh(second)
+            return { ticked, afterwards: idsIn('.row') }
+          },
+          [list(before), list(after)],
+        )
+        expect(shown, `${before} to ${after}`).toEqual({ ticked: [2], afterwards: after })
+      }
+    }
+  })
+
+  const form = (version: number) =>
+    `<h1>v${version}</h1><form action=/save><input type=hidden name=lock_version value=${version}>
+    <input id=title name=title value="title ${version}"><textarea name=body>body ${version}</textarea>
+    <select name=state><option>open<option ${version > 1 ? 'selected' : ''}>done</select>
+    <div contenteditable>rich</div><button type=button>Today</button></form>`
+  const values = () => page.evaluate(() => [...new FormData(document.forms[0]).values()])
+
+  it.each<[string, () => Promise<unknown>, string[]]>([
+    ['typed in', () => page.fill('#title', 'mine'), ['1', 'mine', 'body 1', 'open']],
+    ['chosen in', () => page.selectOption('select', 'done'), ['1', 'title 1', 'body 1', 'done']],
+    ['written in an editor of', () => page.fill('[contenteditable]', 'mine'), ['1', 'title 1', 'body 1', 'open']],
+    [
+      'used a picker of',
+      () => page.click('button').then(() => run("$('#title').value = 'today'")),
+      ['1', 'today', 'body 1', 'open'],
+    ],
+    ['only clicked in', () => page.click('#title'), ['2', 'title 2', 'body 2', 'done']],
+    [
+      'undone an edit in',
+      () => page.fill('textarea', 'mine').then(() => page.fill('textarea', 'body 1')),
+      ['2', 'title 2', 'body 2', 'done'],
+    ],
+  ])('a user has %s a form', async (_, edit, expected) => {
+    await open(form(1))
+    await edit()
+    await page.click('h1')
+    await merge(form(2))
+    expect([await page.innerText('h1'), await values()]).toEqual(['v2', expected])
+  })
+
+  it('typed text keeps its focus and its row while the rows around it move', async () => {
+    const list = rows(
+      'div',
+      (id) =>
+        `<b>task ${id}</b><form action=/reply><input type=hidden name=task_id value=${id}><input name=text></form>`,
+    )
+    await open(list([1, 2, 3]))
+    await page.locator('[name=text]').nth(0).fill('A re')
+    await merge(list([4, 3, 2, 1]).replace('task 1<', 'task 1, renamed<'))
+    await page.keyboard.type('ply')
+    const read = (row: Element) => `${row.textContent} ${row.querySelector<HTMLInputElement>('[name=text]')?.value}`
+    const shown = await Promise.all((await page.locator('.row').all()).map((row) => row.evaluate(read)))
+    expect(shown).toEqual(['task 4 ', 'task 3 ', 'task 2 ', 'task 1, renamed A reply'])
+  })
+
+  it('a form that the server no longer sends stays while it has text, and only once', async () => {
+    const blocks = (id: number, reply: string) =>
+      `<div class=block>menu</div><div class=block><a href=/t/${id}>task ${id}</a>${reply}</div>`
+    const reply = '<form action=/reply><input></form>'
+    await open(blocks(1, reply))
+    await page.fill('input', 'mine')
+    await merge(blocks(2, reply))
+    expect(await merge(blocks(2, ''))).toBe(true)
+    expect([await page.innerText('a'), await page.inputValue('input')]).toEqual(['task 2', 'mine'])
+  })
+})
+
+it.each([
+  [
+    'a class, and an open menu',
+    '<details class="a b"><p>1</p></details>',
+    "$('details').open = true, $('details').classList.add('shown')",
+    '<details class="a c"><p>2</p></details>',
+    '<details class="a shown c" open=""><p>2</p></details>',
+  ],
+  [
+    'a widget beside a field',
+    '<p><input name="due" value="1"></p>',
+    "$('input').after(document.createElement('button'))",
+    '<p><input name="due" value="2"></p>',
+    '<p><input name="due" value="2"><button></button></p>',
+  ],
+  [
+    'a dialog that has moved',
+    '<div><dialog>1</dialog><p>1</p></div>',
+    "document.body.append($('dialog'))",
+    '<div><dialog>2</dialog><p>2</p></div>',
+    '<div><p>2</p></div><dialog>2</dialog>',
+  ],
+  [
+    'a rewritten text, until the server changes it',
+    '<p><time>1</time><i>1</i></p>',
+    "$('time').textContent = 'soon', $('i').textContent = 'soon'",
+    '<p><time>1</time><i>2</i></p>',
+    '<p><time>soon</time><i>2</i></p>',
+  ],
+  [
+    'an appended row, once',
+    '<ul><li>1</li></ul>',
+    "$('ul').insertAdjacentHTML('beforeend', '<li>2</li>')",
+    '<ul><li>1</li><li>2</li><li>3</li></ul>',
+    '<ul><li>1</li><li>2</li><li>3</li></ul>',
+  ],
+  [
+    'no appended row that the server has meanwhile changed',
+    '<ul><li id="a">1</li></ul>',
+    "$('ul').insertAdjacentHTML('beforeend', '<li id=b>2</li>')",
+    '<ul><li id="a">1</li><li id="b">3</li></ul>',
+    '<ul><li id="a">1</li><li id="b">3</li></ul>',
+  ],
+  [
+    'no swapped row that the server has removed',
+    '<ul><li>1</li><li>2</li></ul>',
+    "$('li').outerHTML = '<li>1</li>'",
+    '<ul><li>2</li></ul>',
+    '<ul><li>2</li></ul>',
+  ],
+  [
+    'a kept element, a flash message, and no new script',
+    '<p role="alert">Saved</p><p data-tidewire-keep="">1</p>',
+    '0',
+    '<p data-tidewire-keep="">2</p><script>document.body.remove()</script>',
+    '<p role="alert">Saved</p><p data-tidewire-keep="">1</p>',
+  ],
+  [
+    'what a custom element has drawn before the copy',
+    '<x-search a="1"><input></x-search>',
+    '0',
+    '<x-search a="2"></x-search>',
+    '<x-search a="2"><input></x-search>',
+  ],
+])("a merge keeps the work of the page's scripts: %s", async (_, first, script, second, expected) => {
+  await open(first)
+  await run(script)
+  await merge(second)
+  expect(await markup()).toBe(expected)
+})
+
+it('a first check keeps what a script has done before the copy, also from later merges', async () => {
+  const served = (count: number) => `<div><select></select></div><ul>${'<li>row</li>'.repeat(count)}</ul>`
+  const widget = '<div class="ready"><span class="picker"><select></select></span></div>'
+  await open(`${widget}<ul><li>row</li></ul>`)
+  await page.evaluate((html) => refresh(html, true), served(2))
+  expect(await markup()).toBe(`${widget}<ul><li>row</li><li>row</li></ul>`)
+  await merge(served(0))
+  expect(await markup()).toBe(`${widget}<ul></ul>`)
+})
+
+it('an untouched page equals each of a series of random versions', async () => {
+  const random = generator(1)
+  const pick = <T>(...all: T[]) => all[Math.floor(random() * all.length)] as T
+  function tree(depth: number): string {
+    const child = () => {
+      const [tag, n] = [pick('div', 'article', 'section', 'span'), pick(1, 2, 3, 4)]
+      const leaf = pick(' ', `t${n}`, `<a href="/${n}">${n}</a>`, '<!-- -->', `<input type="checkbox" value="${n}">`)
+      const attribute = pick('', '', ` class="c${n}"`, ` id="i${n}"`, ` data-id="${n}"`)
+      return depth && random() < 0.6 ? `<${tag}${attribute}>${tree(depth - 1)}</${tag}>` : leaf
+    }
+    return Array.from({ length: pick(0, 1, 2, 3, 5) }, child).join('')
+  }
+  const versions = Array.from({ length: 1500 }, () => tree(3))
+  const wrong = await page.evaluate((all) => {
+    load('')
+    const bare = (body: Element) => body.innerHTML.replaceAll(' class=""', '')
+    for (const [index, html] of all.entries()) {
+      refresh(html)
+      const copy = parse(bare(document.body))
+      if (!copy.isEqualNode(parse(html))) return { before: all[index - 1], html, shown: bare(document.body) }
+    }
+    return undefined
+  }, versions)
+  expect(wrong).toBeUndefined()
+})
