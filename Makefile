@@ -141,6 +141,9 @@ go-lint:
 	$(STATIC) ./...
 	$(ERRCHECK) -ignoretests -exclude .errcheck ./...
 	$(INEFF) ./...
+	for module in endpoints endpoints/pgxtrace; do \
+		static=$$($(call TOOL,lint) -n staticcheck) && (cd $$module && $(GO) vet . && $$static . && $(GO) mod tidy -diff) || exit; \
+	done
 	$(GO) mod verify
 	$(GO) mod tidy -diff
 

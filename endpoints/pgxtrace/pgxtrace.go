@@ -16,7 +16,8 @@ import (
 // Tracer implements [pgx.QueryTracer] and [pgx.BatchTracer].
 type Tracer struct{}
 
-// record drops the options before the arguments, which would shift each value to the next parameter.
+// record drops the options before the arguments, which would shift each value to the next
+// parameter.
 func record(ctx context.Context, conn *pgx.Conn, sql string, args []any) {
 	for len(args) > 0 {
 		switch option := args[0].(type) {

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,7 +30,7 @@ var notRun = map[string]string{
 	"README.md: env_file: .env": readmeEndpoint,
 	`README.md: printf '\nTIDEWIRE_KEY=%s\n' "$(openssl rand -hex 32)" >> .env`: readmeEndpoint,
 	"README.md: +import { liveEndpoints } from 'tidewire/endpoints'":            readmeEndpoint,
-	"README.md: +import { sharedClient } from 'tidewire'":                       readmeEndpoint,
+	"README.md: +import { keepFresh } from 'tidewire/refetch'":                  readmeEndpoint,
 
 	"site/home.md: go run ./cmd/tidewire demo": "the README has the same command",
 	"docs/operations/install.md: sudo apt install ./dist/tidewire_0.1.0_linux_amd64.deb      # or: dnf install, with the rpm": "packaging/linux_test.go does the same",
@@ -64,14 +65,11 @@ const recipes = "docs/guides/recipes.md"
 // schemaChanges has the steps of one application, which js/e2e/guide-schema-changes.test.ts takes.
 const schemaChanges = "docs/guides/schema-changes.md"
 
-// existingApp changes one application, and js/e2e/guide-existing-app.test.ts follows it.
-const existingApp = "docs/guides/existing-app.md"
-
-// liveEndpoints does the same, with js/e2e/guide-live-endpoints.test.ts.
-const liveEndpoints = "docs/guides/live-endpoints.md"
-
-// laravel does the same, with js/e2e/guide-laravel.test.ts.
-const laravel = "docs/guides/laravel.md"
+// applicationGuides each change one application, and a test js/e2e/guide-*.test.ts follows it.
+var applicationGuides = []string{
+	"docs/guides/existing-app.md", "docs/guides/live-endpoints.md", "docs/guides/laravel.md",
+	"docs/guides/django.md", "docs/guides/rails.md", "docs/guides/go-pages.md",
+}
 
 // homePage is the first page of the site.
 const homePage = "site/home.md"
@@ -115,7 +113,7 @@ func examples(t *testing.T) (found []example) {
 func in(t *testing.T, languages string) (some []example) {
 	t.Helper()
 	for _, e := range examples(t) {
-		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && e.page != existingApp && e.page != liveEndpoints && e.page != laravel && e.page != mysqlPage && e.language != "" && strings.Contains(languages, e.language) {
+		if _, skipped := notRun[e.String()]; !skipped && e.page != tutorial && e.page != recipes && e.page != schemaChanges && !slices.Contains(applicationGuides, e.page) && e.page != mysqlPage && e.language != "" && strings.Contains(languages, e.language) {
 			some = append(some, e)
 		}
 	}
@@ -139,7 +137,7 @@ func TestEveryExampleOfTheDocumentationIsKnown(t *testing.T) {
 		_, skipped := notRun[e.String()]
 		known := strings.Contains("go yaml sh sql ts tsx vue svelte "+frameworks, e.language) && e.language != ""
 		isDiagram := e.language == "mermaid"
-		if !skipped && !known && !isDiagram && e.page != schemaChanges && e.page != existingApp && e.page != liveEndpoints && e.page != laravel {
+		if !skipped && !known && !isDiagram && e.page != schemaChanges && !slices.Contains(applicationGuides, e.page) {
 			t.Errorf("no test runs %s", e)
 		}
 		delete(left, e.String())

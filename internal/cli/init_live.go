@@ -151,7 +151,8 @@ func (c *initCmd) liveDatabase(found project, getenv func(string) string, secret
 	return databaseValue(url, getenv, secrets), nil
 }
 
-// databaseValue returns how the file names a database. It adds a URL that must be stored to secrets.
+// databaseValue returns how the file names a database. It adds a URL that must be stored to
+// secrets.
 func databaseValue(url string, getenv func(string) string, secrets map[string]string) string {
 	_, isFile := dburl.File(url)
 	switch {

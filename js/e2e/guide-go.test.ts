@@ -1,4 +1,4 @@
-// Follows the guide "Go" in e2e/locked/go-app.
+// Follows the guide "Go pages" in e2e/locked/go-app.
 import { execSync } from 'node:child_process'
 import { cpSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

@@ -21,7 +21,9 @@ let changedLines = 0
 let tidewire: ChildProcess
 let tidewirePort: number
 
-/** Each of these notes has a page whose setup is wrong in that way, and the state in which it ends. */
+/**
+ * Each of these notes has a page whose setup is wrong in that way, and the state in which it ends.
+ */
 const BROKEN = {
   'wrong-port': 'polled',
   post: 'polled',

@@ -45,4 +45,9 @@ for (const { name, entries, only, kilobytes } of budgets) {
   if (size > kilobytes * 1024) process.exitCode = 1
 }
 
+// The server embeds this script as it is.
+const script = gzipSync(readFileSync('../internal/node/pagescript/dist/page.js'), { level: 9 }).length
+console.log(`${script} of ${10 * 1024} bytes: the script of HTML pages`)
+if (script > 10 * 1024) process.exitCode = 1
+
 if (process.argv.includes('--write')) writeFileSync(RECORD, `${JSON.stringify(sizes, null, 2)}\n`)

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// goFixture runs through database/sql, or with the argument pgx through that driver's own interface.
+// goFixture runs through database/sql, or with the argument pgx through that driver's own
+// interface.
 func goFixture(args ...string) fixture {
 	return fixture{
 		command: func(t testing.TB, _ string) []string {

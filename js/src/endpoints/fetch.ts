@@ -3,7 +3,9 @@ import { CONDITIONS, REFRESH, SCRIPT_PATH } from './pages.js'
 import type { Recording, Witness } from './recording.js'
 import { type Adapter, Treatment } from './treatment.js'
 
-/** Runs a fetch handler by `respond`, and adds a ticket if the request asks for one or gets a page. */
+/**
+ * Runs a fetch handler by `respond`, and adds a ticket if the request asks for one or gets a page.
+ */
 export async function serveFetch(
   adapter: Adapter,
   request: Request,
@@ -31,7 +33,8 @@ function dropConditions({ headers }: Request): void {
   try {
     for (const name of CONDITIONS) headers.delete(name)
   } catch {
-    // Some runtimes make these immutable. The browser then gives the script its own copy of the page.
+    // Some runtimes make these immutable. The browser then gives the script its own copy of the
+    // page.
   }
 }
 

@@ -25,7 +25,10 @@ export interface OutgoingResponse {
   destroy(error?: Error): unknown
 }
 
-/** Runs a handler of `node:http` by `respond`, and adds a ticket if the request asks for one or gets a page. */
+/**
+ * Runs a handler of `node:http` by `respond`, and adds a ticket if the request asks for one or gets
+ * a page.
+ */
 export function serveNode<T>(
   adapter: Adapter,
   request: IncomingRequest,

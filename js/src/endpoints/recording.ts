@@ -1,4 +1,6 @@
-/** A statement's text and parameters as a driver has them, and on MySQL the name of its database. */
+/**
+ * A statement's text and parameters as a driver has them, and on MySQL the name of its database.
+ */
 export type Statement = readonly [sql: unknown, params?: unknown, database?: string | undefined]
 
 /** Gets the statements of a request. */

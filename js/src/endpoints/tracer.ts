@@ -19,7 +19,10 @@ export class Tracer {
     this.#context = context
   }
 
-  /** Traces a pool, a connection or a Prisma client, unless that has been done. Returns the object to use. */
+  /**
+   * Traces a pool, a connection or a Prisma client, unless that has been done. Returns the object
+   * to use.
+   */
   trace<T extends object>(driver: T): T {
     const { traced } = this.#context
     const result = traced.get(driver) ?? this.#instrument(driver as Members)

@@ -30,7 +30,9 @@ export function editedScopes(): Element[] {
   return [...before].filter(([scope, values]) => valuesOf(scope) !== values).map(([scope]) => scope)
 }
 
-/** Takes the present values of all other scopes for unchanged ones, since the server has set them. */
+/**
+ * Takes the present values of all other scopes for unchanged ones, since the server has set them.
+ */
 export function acceptValues(edited: readonly Element[]): void {
   for (const scope of before.keys()) if (!edited.includes(scope)) before.set(scope, valuesOf(scope))
 }

@@ -1,7 +1,8 @@
 // Decides which children of two versions of an element are the same thing.
 //
 // A row must never become another record's, because the user's tick and the page's listeners would
-// go with it. So an element is known by its marks: the ids, links, actions and checkbox values in it.
+// go with it. So an element is known by its marks: the ids, links, actions and checkbox values in
+// it.
 
 const ROW = 'tr,li,article'
 export const FLASH = '[role=alert],[role=status],.messagelist,.messages,.flash,.alert,.notice'
@@ -98,8 +99,9 @@ function marksOf(element: Element): string[] {
 }
 
 /**
- * Yields each old element with the new one that has most of the marks that only it had. A record with
- * an edit needs all of them, since another record may link to the same author and the same labels.
+ * Yields each old element with the new one that has most of the marks that only it had. A record
+ * with an edit needs all of them, since another record may link to the same author and the same
+ * labels.
  */
 function* byMarks(olds: Set<Element>, news: Set<Element>, hints: Hints): Iterable<[Element, Element]> {
   const [oldOwners, newOwners] = [ownersOf(olds), ownersOf(news)]
@@ -122,7 +124,9 @@ function ownersOf(elements: Iterable<Element>): Map<string, Element | undefined>
   return owners
 }
 
-/** Returns the only new element that has the form or field which the user has changed in an old one. */
+/**
+ * Returns the only new element that has the form or field which the user has changed in an old one.
+ */
 function withSameForm(old: Element, hints: Hints, news: Set<Element>): Element | undefined {
   const edited = hints.editedIn(old)
   if (!edited) return undefined

@@ -24,7 +24,10 @@ export interface MergeOptions {
   readonly isCheck?: boolean
 }
 
-/** Keeps one element of the page equal to the server's HTML, apart from forms that the user has changed. */
+/**
+ * Keeps one element of the page equal to the server's HTML, apart from forms that the user has
+ * changed.
+ */
 export class Merge {
   /** The visible text of the server's last version. */
   text: string
@@ -51,7 +54,9 @@ export class Merge {
     this.text = textOf(this.#copy)
   }
 
-  /** Merges a new version, which it leaves as it is. Apply it again when `isHolding` may have ended. */
+  /**
+   * Merges a new version, which it leaves as it is. Apply it again when `isHolding` may have ended.
+   */
   apply(fresh: Element, { isCheck = false }: MergeOptions = {}): void {
     const next = this.#copy.ownerDocument.importNode(fresh, true)
     dropScripts(next)
@@ -157,13 +162,17 @@ export class Merge {
     return inside.find((one) => this.#edited.includes(this.#twins.get(one) as Element)) ?? old
   }
 
-  /** Returns the children that scripts have added, as htmx and Turbo do after the user's own write. */
+  /**
+   * Returns the children that scripts have added, as htmx and Turbo do after the user's own write.
+   */
   #strangersIn(live: Element, olds: readonly ChildNode[]): Set<Element> {
     const twins = new Set(olds.map((old) => this.#twinOf(old)))
     return new Set([...live.children].filter((child) => !twins.has(child) && !this.#hasEdits(child)))
   }
 
-  /** Removes the twin of a node that the server no longer sends. Returns false if that has to wait. */
+  /**
+   * Removes the twin of a node that the server no longer sends. Returns false if that has to wait.
+   */
   #remove(old: ChildNode, strangers: Set<Element>): boolean {
     const twin = this.#twinOf(old)
     if (this.#hasEdits(twin)) {
@@ -196,7 +205,9 @@ export class Merge {
   }
 }
 
-/** A refresh runs no script. Without scripting, a `noscript` has other children than in the page. */
+/**
+ * A refresh runs no script. Without scripting, a `noscript` has other children than in the page.
+ */
 function dropScripts(root: Element): void {
   for (const element of root.querySelectorAll('script,noscript')) element.remove()
 }
@@ -231,8 +242,8 @@ function updateAttributes(live: Element, old: Element, next: Element): void {
 }
 
 /**
- * Returns the property that a field gets from its new default, unless a script has set another value.
- * A field that has ever been edited would not follow its default by itself.
+ * Returns the property that a field gets from its new default, unless a script has set another
+ * value. A field that has ever been edited would not follow its default by itself.
  */
 function newValueOf(live: Node, old: Element, next: Element): object | undefined {
   if (!next.matches('input:not([type=file]),textarea,option')) return undefined

@@ -9,7 +9,9 @@ const metaOf = () => document.querySelector<HTMLMetaElement>('meta[name=tidewire
 const url = metaOf()?.dataset.url
 let page: LivePage | undefined
 
-/** Begins anew with the body that a load or a visit has brought. Without a ticket, it is not live. */
+/**
+ * Begins anew with the body that a load or a visit has brought. Without a ticket, it is not live.
+ */
 function begin(ticket: string | null | undefined): void {
   page?.stop()
   page = ticket && url ? new LivePage(refresherOf(url), ticket) : undefined

@@ -20,7 +20,8 @@ export function linkThrough({ _context: context, _hub: hub }: LinkedClient, rece
       const { welcome, queue, state } = connection
       const sid = context.nextId()
       const giveUp = () => receiver.giveUp(ticket.ticket)
-      // The worker that tabs share may be of an earlier release, as long as one of its tabs is open.
+      // The worker that tabs share may be of an earlier release, as long as one of its tabs is
+      // open.
       const isRelayed = state.getSnapshot().tabs !== 'shared' || welcome?.relaysTickets
       if (!welcome?.tickets || !isRelayed) {
         giveUp()

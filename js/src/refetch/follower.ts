@@ -18,7 +18,8 @@ const MISSES_TO_DISTRUST = 2
  *
  * - `live`: it refetches when its rows change.
  * - `polled`: it has no working ticket, and refetches every 30 s.
- * - `paused`: a refetch waits for unsent text, for the page's budget of requests, or after status 401.
+ * - `paused`: a refetch waits for unsent text, for the page's budget of requests, or after status
+ *   401.
  */
 export type RefreshState = 'live' | 'polled' | 'paused'
 
@@ -147,7 +148,9 @@ export class Follower {
     this.#page.wake()
   }
 
-  /** Records the start of a refetch. Its reason may be that of another query in the same request. */
+  /**
+   * Records the start of a refetch. Its reason may be that of another query in the same request.
+   */
   began(reason: Reason): void {
     this.#running = this.#outdated ?? { reason, at: 0 }
     this.#refetchedAt = performance.now()

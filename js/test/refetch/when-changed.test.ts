@@ -13,7 +13,9 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-/** Calls `whenChanged` for each ticket and function, and replaces all calls as React's effects do. */
+/**
+ * Calls `whenChanged` for each ticket and function, and replaces all calls as React's effects do.
+ */
 function effects(site: Site) {
   let stops: (() => void)[] = []
   function render(...calls: [ticket: string, refetch: () => unknown][]): void {

@@ -1,4 +1,4 @@
-// This is the application that the guide "Go" changes.
+// This is the application that the guide "Go pages" changes.
 package main
 
 import (
