@@ -4,17 +4,28 @@ namespace Tidewire;
 
 use Closure;
 use Illuminate\Http\Request;
+use Illuminate\Support\Str;
 use Symfony\Component\HttpFoundation\Response;
 
 /** The outermost middleware. It traces a request, and gives its response a ticket on demand. */
 class Middleware
 {
+    /** With this in place of a ticket, Inertia's helper refreshes once to get one. */
+    private const PARTIAL = 'stream';
+
     public function handle(Request $request, Closure $next): Response
     {
         if (Trace::current()) { // An internal request belongs to the one that makes it.
             return $next($request);
         }
-        $trace = new Trace;
+        if (config('tidewire.pages') && $request->isMethodCacheable() && $request->getPathInfo() === Script::PATH) {
+            return Script::response()->prepare($request);
+        }
+        $trace = new Trace(isSkipped: $this->isSkipped($request));
+        $mayBePage = ! $trace->isSkipped && Page::mayAnswer($request);
+        if ($mayBePage) {
+            Page::prepare($request);
+        }
         app()->instance(Trace::class, $trace);
         try {
             $response = $next($request);
@@ -25,29 +36,46 @@ class Middleware
             }
         }
         $isStream = $response->getContent() === false; // A stream runs its statements later.
-        if (! $isStream) {
-            $this->addTicket($request, $response, $trace);
+        if (! $isStream && ! $trace->isSkipped) {
+            $this->addTicket($request, $response, $trace, $mayBePage);
+            Refresh::stayOnPage($request, $response);
         }
 
         return $response;
     }
 
-    private function addTicket(Request $request, Response $response, Trace $trace): void
+    private function isSkipped(Request $request): bool
+    {
+        $prefixes = array_map(fn (string $prefix) => Str::start($prefix, '/'), (array) config('tidewire.skip'));
+
+        return Str::startsWith(rawurldecode($request->getPathInfo()), $prefixes);
+    }
+
+    private function addTicket(Request $request, Response $response, Trace $trace, bool $mayBePage): void
     {
         // The ticket of a rejected request would show when a forbidden row changes.
         $isAccepted = $response->isSuccessful() || $response->getStatusCode() === 304;
-        $isRead = $isAccepted && $request->isMethod('GET');
-        $isLive = $isRead && $request->hasHeader('Tidewire-Live');
+        $isGet = $isAccepted && $request->isMethod('GET');
+        $isRead = $isGet && $trace->hasStatements();
+        $isLive = $request->hasHeader('Tidewire-Live');
         $isInBody = str_contains($response->getContent(), $trace->placeholder);
+        $page = $isRead && $mayBePage && ! $isInBody ? Page::in($response) : null;
         $ticket = '';
-        if ($isAccepted && ($isLive || $isInBody)) {
-            $ticket = $trace->ticket($this->routeOf($request));
+        if ($isAccepted && ! $isLive && $request->hasHeader('X-Inertia-Partial-Component')) {
+            // A ticket would lack the rows of the props that this reload has left out.
+            $ticket = self::PARTIAL;
+        } elseif ($page || ($isRead && $isLive) || ($isAccepted && $isInBody)) {
+            $ticket = Tickets::of($trace, $this->routeOf($request), isPage: $page !== null);
         }
         if ($isInBody) {
-            $this->replaceInBody($response, $trace->placeholder, $ticket);
+            $this->setContent($response, str_replace($trace->placeholder, $ticket, $response->getContent()));
+        } elseif ($page) {
+            $this->setContent($response, $page->withTicket($ticket, $request));
         }
-        if ($isLive) {
+        if ($isRead && ($isLive || $page)) {
             $response->headers->set('Tidewire-Ticket', $ticket);
+        }
+        if ($isGet && $isLive) {
             $this->forbidCaching($response);
         } elseif ($isRead) {
             $response->setVary('Tidewire-Live', replace: false);
@@ -66,9 +94,8 @@ class Middleware
         return '/livewire/'.str_replace('::', '.', $names ?: 'update');
     }
 
-    private function replaceInBody(Response $response, string $placeholder, string $ticket): void
+    private function setContent(Response $response, string $content): void
     {
-        $content = str_replace($placeholder, $ticket, $response->getContent());
         // Laravel's setContent would forget the view, from which an application's tests read.
         $setContent = function () use ($content): void {
             $this->content = $content;

@@ -17,8 +17,11 @@ class ServiceProvider extends \Illuminate\Support\ServiceProvider
         // After config:cache, env returns nothing, and the cached settings take precedence.
         $defaults = [
             'url' => env('TIDEWIRE_URL', 'http://127.0.0.1:8080'),
+            'public_url' => env('TIDEWIRE_PUBLIC_URL'),
             'key' => env('TIDEWIRE_KEY'),
             'secret' => env('TIDEWIRE_SECRET'),
+            'pages' => env('TIDEWIRE_PAGES', false),
+            'skip' => [],
         ];
         config(['tidewire' => config('tidewire', []) + $defaults]);
         config(['broadcasting.connections.tidewire.driver' => 'tidewire']);

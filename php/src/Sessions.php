@@ -49,7 +49,7 @@ class Sessions extends StartSession
         }
         foreach (collect($request->input('components')) as $component) {
             $methods = data_get($component, 'calls.*.method') ?? [];
-            if (! empty($component['updates']) || array_diff($methods, ['$refresh'])) {
+            if (! empty($component['updates']) || array_diff($methods, ['$refresh', '$commit'])) {
                 return false;
             }
         }

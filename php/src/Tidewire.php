@@ -7,7 +7,9 @@ class Tidewire
     /** Returns text for the response's body, in whose place the page gets its ticket. */
     public static function ticket(): string
     {
-        return Trace::current()?->placeholder ?? '';
+        $trace = Trace::current();
+
+        return $trace && ! $trace->isSkipped ? $trace->placeholder : '';
     }
 
     /** Has a user's sessions and channels checked again, once this request has saved its session. */
@@ -27,10 +29,16 @@ class Tidewire
         }
     }
 
+    /** Returns the address of a path of Tidewire's HTTP API. */
+    public static function urlOf(string $path): string
+    {
+        return rtrim(config('tidewire.url'), '/')."/v1/$path";
+    }
+
     /** Posts JSON to Tidewire's HTTP API, and returns the response. It throws unless that succeeds. */
     public static function post(string $path, string $json, float $seconds = 2, array $headers = []): array
     {
-        $url = rtrim(config('tidewire.url'), '/')."/v1/$path";
+        $url = self::urlOf($path);
         $context = stream_context_create(['http' => [
             'method' => 'POST',
             'header' => ['Authorization: Bearer '.config('tidewire.key'), 'Content-Type: application/json', ...$headers],

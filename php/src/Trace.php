@@ -8,20 +8,19 @@ use Illuminate\Database\Events\QueryExecuted;
 /** The state of one request: its statements, and the calls that wait for its end. */
 class Trace
 {
-    private const TIMEOUT_MS = 250;
     private const MAX_BYTES = 900_000;
     private const MAX_PARAM_BYTES = 1000;
-    private const MAX_ROUTE_BYTES = 500;
     private const UNKNOWN = '{"sql":""}'; // Tidewire cannot parse it, so the ticket expires soon.
 
     public string $placeholder;
     public array $afterwards = []; // The keys are the ids of users, so that each is checked once.
+    public ?string $database = null; // It is set only on MySQL.
     private int $began;
     private int $bytes = 0;
-    private ?string $database = null; // It is set only on MySQL.
     private array $statements = []; // The keys are the JSON of each statement.
 
-    public function __construct()
+    /** A skipped request records nothing. */
+    public function __construct(public bool $isSkipped = false)
     {
         $this->placeholder = 'tidewire'.bin2hex(random_bytes(16));
         $this->began = hrtime(true);
@@ -34,7 +33,7 @@ class Trace
 
     public function record(QueryExecuted $query): void
     {
-        if ($this->bytes > self::MAX_BYTES || $this->isOfStore($query)) {
+        if ($this->isSkipped || $this->bytes > self::MAX_BYTES || $this->isOfStore($query)) {
             return;
         }
         $bindings = array_values($query->connection->prepareBindings($query->bindings));
@@ -53,23 +52,17 @@ class Trace
         $this->statements[$json] = true;
     }
 
-    /** Exchanges the statements for a ticket. With the ticket "none", the page polls. */
-    public function ticket(string $route): string
+    public function hasStatements(): bool
     {
-        // Tidewire subtracts the age from its own clock, so a later response could miss a change.
-        $deadline = hrtime(true) + self::TIMEOUT_MS * 1e6;
-        $ageMs = ceil(($deadline - $this->began) / 1e6);
-        $body = sprintf('{"age_ms":%d,"statements":[%s]}', $ageMs, implode(',', array_keys($this->statements)));
-        $headers = ['Tidewire-Route: '.rawurlencode(substr($route, 0, self::MAX_ROUTE_BYTES))];
-        if ($this->database !== null) {
-            $headers[] = 'Tidewire-Database: '.rawurlencode($this->database);
-        }
-        $ticket = rescue(fn () => Tidewire::post('tickets', $body, self::TIMEOUT_MS / 1000, $headers)['ticket'], '');
-        $isInTime = hrtime(true) <= $deadline;
-        // Only these characters are safe in HTML, JSON and headers alike.
-        $isSafe = preg_match('/^[\w-]+$/D', $ticket);
+        return $this->statements !== [];
+    }
 
-        return $isInTime && $isSafe ? $ticket : 'none';
+    /** Returns the body of a request for a ticket, with the age at a time of hrtime. */
+    public function toJson(float $time): string
+    {
+        $ageMs = ceil(($time - $this->began) / 1e6);
+
+        return sprintf('{"age_ms":%d,"statements":[%s]}', $ageMs, implode(',', array_keys($this->statements)));
     }
 
     /** Recognizes Laravel's database drivers of sessions and caches, whose rows any request changes. */

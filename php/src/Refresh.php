@@ -1,0 +1,32 @@
+<?php
+
+namespace Tidewire;
+
+use Illuminate\Http\Request;
+use Symfony\Component\HttpFoundation\Response;
+
+/** Keeps the response to a refresh from taking a user away from a page, which may have unsent text. */
+class Refresh
+{
+    /** The value of Tidewire-Live from the helpers for Blade, Livewire and Inertia. */
+    private const VIEW = 'view';
+
+    public static function stayOnPage(Request $request, Response $response): void
+    {
+        $live = $request->header('Tidewire-Live');
+        $isRedirect = $response->isRedirection() && $response->getStatusCode() !== 304;
+        if ($isRedirect && in_array($live, [Page::REFRESH, self::VIEW], true)) {
+            // Livewire would take status 204 for a success, and fail to read it.
+            $response->setStatusCode($live === self::VIEW ? 409 : 204);
+            $response->headers->remove('Location');
+            $response->headers->add(['Tidewire-Redirect' => '1', 'Cache-Control' => 'no-store']);
+            $response->prepare($request);
+        }
+        if ($live === self::VIEW && ! $response->isSuccessful()) {
+            // With these, Inertia would show a page for the error, or load another at once.
+            foreach (['X-Inertia', 'X-Inertia-Location', 'X-Inertia-Redirect'] as $name) {
+                $response->headers->remove($name);
+            }
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//go:build unix
+
+package adapters_test
+
+import (
+	"fmt"
+	"net/http"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
+)
+
+// hasLaravel is PHP that fails without Debian's Laravel or the driver for PostgreSQL.
+const hasLaravel = `require 'Illuminate/autoload.php'; exit(extension_loaded('pdo_pgsql') ? 0 : 1);`
+
+var laravel = fixture{
+	command: func(t testing.TB, port string) []string {
+		php := testenv.Program(t, "php")
+		if exec.Command(php, "-r", hasLaravel).Run() != nil {
+			testenv.Missing(t, "php-laravel-framework or php-pgsql")
+		}
+		return []string{
+			"env", "PHP_CLI_SERVER_WORKERS=4",
+			php, "-d", "opcache.enable_cli=1", "-d", "output_buffering=0", "-S", "127.0.0.1:" + port, "testdata/laravel/index.php",
+		}
+	},
+	schema: `CREATE TABLE sessions (id varchar(100) PRIMARY KEY, user_id integer, ip_address varchar(45),
+		user_agent text, payload text NOT NULL, last_activity integer NOT NULL)`,
+	sessionCookie: "laravel_session",
+	ageSessions:   "UPDATE sessions SET last_activity = last_activity - 600",
+	sessionTimes:  "SELECT last_activity FROM sessions",
+	own: []check{
+		{"defaults", hasNoPagesByDefault},
+		{"vary", variesOnlyAfterAStatement},
+		{"owned", leavesLivewireAndInertiaAlone},
+		{"view", keepsAViewOnItsPage},
+		{"partial", givesAPartialReloadNoTicket},
+	},
+}
+
+func TestLaravel(t *testing.T) {
+	testenv.Rare(t)
+	conform(t, laravel)
+}
+
+func BenchmarkLaravel(b *testing.B) { measure(b, laravel) }
+
+// view is the header of a refresh by the helpers of tidewire/laravel.
+const view = "Tidewire-Live: view"
+
+func hasNoPagesByDefault(t *testing.T, s *site) {
+	const defaults = "X-Defaults: 1"
+	equal(t, "body", s.get(t, "/page/plain?v=1", defaults).body, pageOf("a1"))
+	equal(t, "the script's status", s.once(t, "/_tidewire.js", defaults).StatusCode, http.StatusNotFound)
+}
+
+func variesOnlyAfterAStatement(t *testing.T, s *site) {
+	equal(t, "Vary", s.get(t, "/plain").Header.Get("Vary"), "")
+}
+
+func leavesLivewireAndInertiaAlone(t *testing.T, s *site) {
+	isLive := func(got response) bool {
+		equal(t, "status", got.StatusCode, http.StatusOK)
+		return scriptTag.MatchString(got.body)
+	}
+	for _, name := range []string{"livewire", "navigate", "inertia2", "inertia3", "region"} {
+		equal(t, "the script in "+name, isLive(s.get(t, "/page/with/"+name+"?v=1")), false)
+	}
+	for _, header := range []string{"X-Inertia: true", "X-Livewire-Navigate: 1"} {
+		equal(t, "the script after "+header, isLive(s.get(t, "/page/plain?v=1", header)), false)
+	}
+	equal(t, "the script beside similar text", isLive(s.get(t, "/page/with/paginator?v=1")), true)
+}
+
+func keepsAViewOnItsPage(t *testing.T, s *site) {
+	redirect := s.get(t, "/status?v=302", view)
+	equal(t, "the status of a redirect", redirect.StatusCode, http.StatusConflict)
+	equal(t, "Location", redirect.Header.Get("Location"), "")
+
+	for _, status := range []int{http.StatusConflict, http.StatusServiceUnavailable} {
+		path := fmt.Sprint("/inertia/status?v=", status)
+		got := s.get(t, path, view)
+		equal(t, "status", got.StatusCode, status)
+		equal(t, "Inertia's headers", got.Header.Get("X-Inertia")+got.Header.Get("X-Inertia-Location"), "")
+		equal(t, "X-Inertia for the user's own visit", s.get(t, path).Header.Get("X-Inertia"), "true")
+	}
+}
+
+func givesAPartialReloadNoTicket(t *testing.T, s *site) {
+	const partial = "X-Inertia-Partial-Component: Tasks"
+	equal(t, "body", s.get(t, "/inertia/props?v=1", partial).body, `{"tasks":["a1"],"tidewire":"stream"}`)
+	got := s.get(t, "/inertia/props?v=1", partial, view)
+	equal(t, "a refresh has its ticket", strings.Contains(got.body, s.gateway.registrationOf(t, got).Ticket), true)
+}

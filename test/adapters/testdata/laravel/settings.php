@@ -1,0 +1,26 @@
+<?php
+
+[$scheme, $rest] = explode('://', getenv('DATABASE_URL'), 2);
+
+return [
+    'app' => ['locale' => 'en', 'fallback_locale' => 'en'],
+    'auth' => [
+        'defaults' => ['guard' => 'web'],
+        'guards' => ['web' => ['driver' => 'session', 'provider' => 'members']],
+        'providers' => ['members' => ['driver' => 'eloquent', 'model' => Illuminate\Foundation\Auth\User::class]],
+    ],
+    'database' => ['default' => $scheme, 'connections' => [
+        'sqlite' => ['driver' => 'sqlite', 'database' => $rest],
+        // A new connection for each request would take longer than all that is measured.
+        'postgres' => ['url' => getenv('DATABASE_URL'), 'options' => [PDO::ATTR_PERSISTENT => true]],
+        'mysql' => ['url' => getenv('DATABASE_URL')],
+    ]],
+    'logging' => ['default' => 'errorlog', 'channels' => ['errorlog' => ['driver' => 'errorlog']]],
+    'session' => [
+        'driver' => 'database', 'table' => 'sessions', 'lifetime' => 120, 'expire_on_close' => false, 'lottery' => [0, 1],
+        'cookie' => 'laravel_session', 'path' => '/', 'domain' => null,
+    ],
+    // One check sends this header, to see the package with its default settings.
+    'tidewire' => isset($_SERVER['HTTP_X_DEFAULTS']) ? [] : ['pages' => true, 'skip' => ['/skipped']],
+    'view' => ['paths' => [], 'compiled' => getenv('FIXTURE_DIR')],
+];
