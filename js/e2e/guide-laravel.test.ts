@@ -54,13 +54,13 @@ beforeAll(async () => {
 
   installLocked('laravel', folder, '--legacy-peer-deps')
   unpackTidewire(folder, pack())
-  shell('mkdir config public bootstrap/cache && touch database/database.sqlite')
+  shell('mkdir config public storage bootstrap/cache && touch database/database.sqlite')
   for (const key of ['app', 'auth', 'broadcasting', 'cache', 'database', 'logging', 'queue', 'session', 'view']) {
     const text = `<?php return (require __DIR__.'/../bootstrap/settings.php')['${key}'];`
     writeFileSync(join(folder, `config/${key}.php`), text)
   }
   const database = LONG ? await startMysql() : 'DB_CONNECTION=sqlite\n'
-  writeFileSync(join(folder, '.env'), `${database}${blocks('dotenv')}TIDEWIRE_URL=http://127.0.0.1:${port}`)
+  writeFileSync(join(folder, '.env'), `${database}${blocks('dotenv').join('')}TIDEWIRE_URL=http://127.0.0.1:${port}`)
 
   const [addRepository = '', install, init, dev] = blocks('sh').join('').split('\n')
   shell(`${addRepository.replace('../tidewire/php', repository('php'))} && ${install}`)
@@ -112,11 +112,13 @@ async function open(context: BrowserContext, path = '/') {
   return Object.assign(tab, { problems, frames })
 }
 
-/** Opens the list in each of the four ways. */
+/** Opens the list in each of the five ways. */
 async function openLists(context: BrowserContext) {
   const json = await open(context)
   await json.evaluate(`follow('/api/tasks', show)`)
-  return [await open(context, '/tasks'), await open(context, '/livewire'), await open(context, '/inertia'), json]
+  const lists = []
+  for (const path of ['/tasks', '/livewire', '/inertia', '/page']) lists.push(await open(context, path))
+  return [...lists, json]
 }
 
 const shows = (tab: Page, ...titles: string[]) =>
@@ -160,7 +162,7 @@ it('a change reaches pages of each kind, and an event reaches the others', async
   const { key } = await (await fetch(`${tidewireUrl}/dev.json`)).json()
   const routes = await fetch(`${tidewireUrl}/v1/endpoints`, { headers: { Authorization: `Bearer ${key}` } })
   const names = (await routes.json()).items.map(({ name }: { name: string }) => name)
-  expect(names).toEqual(expect.arrayContaining(['/api/tasks', '/inertia', '/livewire/tasks', '/tasks']))
+  expect(names).toEqual(expect.arrayContaining(['/api/tasks', '/inertia', '/livewire/tasks', '/page', '/tasks']))
 
   const other = await open(bob)
   for (const tab of [ann, other]) expect(await listen(tab, `private('team.1')`)).toBe('subscribed')

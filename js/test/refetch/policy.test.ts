@@ -2,8 +2,9 @@
 // The refresher's policy, as each way of refreshing shows it.
 import { QueryClient, QueryObserver } from '@tanstack/query-core'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { keepInertiaFresh, keepViewsFresh } from '../../src/integrations/laravel/index.js'
+import { keepInertiaFresh } from '../../src/integrations/laravel/index.js'
 import { keepFresh, type RefreshState, whenChanged } from '../../src/refetch/index.js'
+import { FakeRouter, fakeLivewire, loadViews } from '../support/laravel.js'
 import { addField, pass, Site, show, type } from '../support/refetch.js'
 
 beforeEach(() => {
@@ -21,28 +22,8 @@ afterEach(() => {
 const MINUTE = 60_000
 const ticketOf = (response: Response) => response.headers.get('Tidewire-Ticket') ?? ''
 
-/** Makes the first request, and keeps its result fresh. Returns a function that reads the screen. */
+/** Makes the first request, and keeps its result fresh. The returned function reads the screen. */
 type Way = (site: Site, onState: (state: RefreshState | undefined) => void) => Promise<() => unknown>
-
-async function loadViews(site: Site, wrapper: string, onState: (state: RefreshState) => void) {
-  const holder = addField(`<div id="field" ${wrapper}></div>`)
-  holder.innerHTML = await (await fetch('/page')).text()
-  vi.stubGlobal(
-    'MutationObserver',
-    class {
-      constructor(scan: () => void) {
-        site.onResponse = scan
-      }
-      observe() {}
-    },
-  )
-  keepViewsFresh(site.url, { onState })
-  onTestFinished(() => {
-    holder.remove()
-    site.onResponse()
-  })
-  return holder
-}
 
 const ways: Record<string, Way> = {
   async keepFresh({ url }, onState) {
@@ -83,49 +64,15 @@ const ways: Record<string, Way> = {
 
   async Livewire(site, onState) {
     const holder = await loadViews(site, 'wire:id="a"', onState)
-    const hooks = new Set<(request: object) => void>()
-    vi.stubGlobal('Livewire', {
-      hook(_: string, listener: (request: object) => void) {
-        hooks.add(listener)
-        return () => hooks.delete(listener)
-      },
-      find: () => ({
-        async $refresh() {
-          const responders: ((result: object) => void)[] = []
-          for (const hook of hooks)
-            hook({ options: { headers: {} }, respond: responders.push.bind(responders), fail() {} })
-          const response = await fetch('/page')
-          for (const responder of responders) responder({ response })
-          // Livewire 3 never settles after a failure.
-          if (!response.ok) await new Promise(() => {})
-          holder.innerHTML = await response.text()
-        },
-      }),
-    })
+    fakeLivewire()
     return () => Number(holder.textContent)
   },
 
   async Inertia({ url }, onState) {
-    let data: unknown
-    let tell = (_: CustomEvent) => {}
-    async function reload({ onHttpException, onFinish }: Record<string, (response?: object) => void> = {}) {
-      const response = await fetch('/page').catch(() => undefined)
-      if (response?.ok) {
-        data = await response.json()
-        tell(new CustomEvent('success', { detail: { page: { props: { data, tidewire: ticketOf(response) } } } }))
-      } else if (response) {
-        onHttpException?.({ status: response.status, headers: Object.fromEntries(response.headers) })
-      }
-      onFinish?.()
-    }
-    function on(_: string, listener: typeof tell) {
-      tell = listener
-      return () => {}
-    }
-    keepInertiaFresh(url, { on, reload: (options) => void reload(options as never) }, { onState })
-    await reload()
-    onTestFinished(() => tell(new CustomEvent('navigate', { detail: { page: { props: {} } } })))
-    return () => data
+    const router = new FakeRouter()
+    keepInertiaFresh(url, router, { onState })
+    await router.visit()
+    return () => router.page.props.data
   },
 }
 
@@ -234,8 +181,7 @@ describe.each(Object.entries(ways))('%s', (name, way) => {
     expect([page.isCurrent(), page.state()]).toEqual([true, 'live'])
   })
 
-  // Blade reloads the page, on which the application shows its login.
-  it.skipIf(name === 'Blade')('stops at status 401 until the window gets the focus', async () => {
+  it('stops at status 401 until the window gets the focus', async () => {
     const page = await open()
     page.script = () => ({ status: 401 })
     await pass(60 * MINUTE)
@@ -316,36 +262,5 @@ describe.each(Object.entries(ways))('%s', (name, way) => {
     page.change(undefined, { cause: 'public.tasks' })
     await pass(2000)
     expect(info).toHaveBeenCalledExactlyOnceWith(expect.stringMatching(/refetched .* for public.tasks \(changed\)/))
-  })
-})
-
-describe("a check of an idle page of Laravel's", () => {
-  it('leaves an unchanged region of Blade in place', async () => {
-    const site = new Site()
-    const opening = loadViews(site, '', () => {})
-    await pass(100)
-    const holder = await opening
-    const region = holder.firstElementChild
-    region?.setAttribute('class', 'opened by the user')
-    await pass(MINUTE)
-    expect([site.tickets, holder.firstElementChild === region]).toEqual([['t2'], true])
-  })
-
-  it("does not reload Inertia's scrolled list, and opens no dialog for a failure that may pass", async () => {
-    const { url } = new Site()
-    const listeners = new Set<(event: CustomEvent) => void>()
-    const tell = (page: object) => {
-      for (const listener of listeners) listener(new CustomEvent('success', { detail: { page } }))
-    }
-    const reload = vi.fn()
-    keepInertiaFresh(url, { on: (_, listener) => listeners.add(listener).clear.bind(listeners), reload })
-    onTestFinished(() => tell({ props: {} }))
-    tell({ component: 'Tasks', props: { tidewire: 't', team: 1, tasks: [] }, mergeProps: ['tasks.data'] })
-    await pass(30_000)
-    const [{ only, onHttpException }] = reload.mock.lastCall as [
-      { only: string[]; onHttpException(_: object): boolean },
-    ]
-    expect(only).toEqual(['tidewire', 'team'])
-    expect([502, 403].map((status) => onHttpException({ status, headers: {} }))).toEqual([false, true])
   })
 })

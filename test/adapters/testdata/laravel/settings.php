@@ -18,7 +18,7 @@ return [
     'logging' => ['default' => 'errorlog', 'channels' => ['errorlog' => ['driver' => 'errorlog']]],
     'session' => [
         'driver' => 'database', 'table' => 'sessions', 'lifetime' => 120, 'expire_on_close' => false, 'lottery' => [0, 1],
-        'cookie' => 'laravel_session', 'path' => '/', 'domain' => null,
+        'cookie' => 'laravel_session', 'path' => '/', 'domain' => null, 'secure' => false,
     ],
     // One check sends this header, to see the package with its default settings.
     'tidewire' => isset($_SERVER['HTTP_X_DEFAULTS']) ? [] : ['pages' => true, 'skip' => ['/skipped']],

@@ -26,6 +26,7 @@ Route::post('/tenant/{name}', fn ($name) => session(['tenant' => $name]));
 Route::post('/flash', fn () => session()->flash('status', 'Saved'));
 Route::get('/flash', fn () => session('status', 'nothing'));
 Route::get('/tasks', fn () => view('layout', ['html' => view('tasks', ['tasks' => $tasks()])]));
+Route::get('/page', fn () => view('page', ['tasks' => $tasks()]));
 Route::get('/api/tasks', fn () => response()->json($tasks())->header('CDN-Cache-Control', 'max-age=60'));
 
 // These imitate Livewire's routes.

@@ -28,19 +28,21 @@ if (root) {
 }
 
 // This imitates the request of Livewire 3, and its morphing of an attribute.
-const hooks = new Set()
+const hooks = { request: new Set(), commit: new Set() }
 window.Livewire = {
-  hook(_, listener) {
-    hooks.add(listener)
-    return () => hooks.delete(listener)
+  hook(name, listener) {
+    hooks[name].add(listener)
+    return () => hooks[name].delete(listener)
   },
-  find: () => ({
+  find: (id) => ({
+    __instance: { name: 'tasks', effects: {}, snapshot: { data: {}, memo: {} } },
     async $refresh() {
-      const snapshot = JSON.stringify({ memo: { name: 'tasks' } })
+      const snapshot = JSON.stringify({ memo: { id, name: 'tasks' } })
       const body = JSON.stringify({ components: [{ snapshot, updates: {}, calls: [] }] })
       const options = { method: 'POST', body, headers: { 'Content-Type': 'application/json', 'X-Livewire': '' } }
       const responders = []
-      for (const listener of hooks) listener({ options, respond: (responder) => responders.push(responder), fail() {} })
+      const request = { options, respond: (responder) => responders.push(responder), fail() {} }
+      for (const listener of hooks.request) listener(request)
       const response = await fetch('/livewire/update', options)
       for (const responder of responders) responder({ status: response.status, response })
       if (!response.ok) return
