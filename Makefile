@@ -38,8 +38,8 @@ MYSQL_STEPS = go-mysql-8.4 go-mysql-8.0 go-mysql-9.6 go-mariadb
 
 .PHONY: ci lint test race neighbours mysql browser faults check format docs web fresh build clean
 .PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps adapter-deps binary peers nats-server
-.PHONY: go-lint go-cross go-matrix $(GO_STEPS) $(MYSQL_STEPS)
-.PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e php-lint python-lint
+.PHONY: go-lint go-cross go-matrix go-adapters-mysql $(GO_STEPS) $(MYSQL_STEPS)
+.PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e php-lint python-lint ruby-lint
 .PHONY: demo tracker workspace bench speed compare fuzz long soak matrix vuln release release-test
 
 JS_MODULES  = js/node_modules/.installed
@@ -58,7 +58,7 @@ ci:
 
 # The stages, each with its steps. go-test tells neighbours and faults which tests are theirs.
 lint:
-	@scripts/stage $@ lint-deps format js-build js-lint python-lint fresh go-lint
+	@scripts/stage $@ lint-deps format js-build js-lint python-lint ruby-lint fresh go-lint
 test:
 	@scripts/stage $@ test-deps binary go-test js-bundle js-test js-server
 race:
@@ -108,7 +108,7 @@ orm-deps: test/integration/writes/testdata/orms/node_modules/.installed
 # The fixtures of test/adapters. Those of Python install their own packages from conda-forge.
 adapter-deps: test/adapters/testdata/node/node_modules/.installed js-bundle
 lint-deps: $(ALL_MODULES)
-	scripts/install-deps perl
+	scripts/install-deps perl rubocop
 test-deps: $(JS_MODULES)
 	scripts/install-deps postgresql
 race-deps:
@@ -188,6 +188,10 @@ fresh: web
 python-lint:
 	scripts/lint-python
 
+RUBY_FOLDERS = ruby $(wildcard test/adapters/testdata/rails js/e2e/locked/rails)
+ruby-lint:
+	@if command -v rubocop >/dev/null; then rubocop --cache false -c ruby/.rubocop.yml $(RUBY_FOLDERS); else echo "skipped: Ruby's linter"; fi
+
 # PHP comes with the browser tests, so this is a step of their stage.
 php-lint:
 	@if command -v php >/dev/null; then for file in $$(find php -name '*.php'); do php -l $$file || exit; done; else echo "skipped: PHP's linter"; fi
@@ -203,7 +207,7 @@ fuzz:
 
 # Each piece can run alone, and one that fails stops no other.
 FULL_SIZE   = long-go long-integration long-faults long-js long-browser
-LONG_PIECES = docs long-cross long-race $(FULL_SIZE) matrix long-mysql
+LONG_PIECES = docs long-cross long-race $(FULL_SIZE) matrix long-mysql long-adapters
 SOAK_PIECES = $(FULL_SIZE:long-%=soak-%)
 .PHONY: $(LONG_PIECES) $(SOAK_PIECES) long-deps backend-deps centrifuge
 
@@ -228,13 +232,16 @@ long-browser:
 	@scripts/stage $@ long-deps nats-server binary peers centrifuge js-build js-native e2e
 long-mysql:
 	@scripts/stage $@ server-deps adapter-deps binary go-mariadb go-mysql-8.0 go-mysql-9.6
+long-adapters:
+	@scripts/stage $@ long-deps go-adapters-mysql
 long-cross:
 	@scripts/stage $@ go-cross
 matrix:
 	@scripts/stage $@ deps go-matrix
 
 long-deps: deps
-	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2 php-mysql
+	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2 php-mysql php-pgsql
+	scripts/install-deps git puma ruby-bundler ruby-rails ruby-pg ruby-mysql2 ruby-sqlite3
 backend-deps:
 	scripts/install-deps bundler puma ruby-rails ruby-pg composer php-laravel-framework php-pgsql
 
@@ -247,6 +254,10 @@ go-cross:
 	cd test/peers/centrifuge && $(GO) vet ./...
 	GOOS=darwin $(GO) vet ./internal/hub ./internal/cli/load
 	GOOS=windows $(GO) build ./...
+
+# The piece long-go runs the same fixtures on PostgreSQL and SQLite.
+go-adapters-mysql:
+	scripts/test-mysql mysql-8.4 $(GO) test -count=1 ./test/adapters -run .
 
 go-matrix:
 	GO="$(GO)" scripts/test-matrix
