@@ -38,7 +38,11 @@ class _Recorder:
         self._mysql_database = (
             connection.settings_dict["NAME"] if connection.vendor == "mysql" else ""
         )
-        self._cache_tables = [quote(table) for table in _cache_tables()]
+        self._cache_clauses = [
+            f"{keyword} {quote(table)}"
+            for table in _cache_tables()
+            for keyword in ("FROM", "INTO", "UPDATE")
+        ]
         self._session_writes = tuple(
             f"{verb} {quote(table)} "
             for table in _session_tables()
@@ -60,7 +64,7 @@ class _Recorder:
     def _is_of_store(self, sql: object) -> bool:
         if not isinstance(sql, str):
             return False
-        is_of_cache = any(f" {table} " in f"{sql} " for table in self._cache_tables)
+        is_of_cache = any(clause in sql for clause in self._cache_clauses)
         return is_of_cache or sql.startswith(self._session_writes)
 
 

@@ -106,6 +106,7 @@ func ignoresTheDatabaseCache(t *testing.T, s *site) {
 	equal(t, "paused", got.ticket() == "paused", false)
 	equal(t, "timed", strings.Join(s.gateway.registrationOf(t, got).Timed, ", "), "")
 	equal(t, "rows of the cache", len(s.db.Rows("SELECT 1 FROM c")), 1)
+	s.gateway.registrationOf(t, s.get(t, "/own/alias?v=1", live))
 }
 
 func pausesForABatchOfWrites(t *testing.T, s *site) {

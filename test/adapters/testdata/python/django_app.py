@@ -182,6 +182,12 @@ def cached(request):
         return page(request)
 
 
+def alias(request):
+    """Names a column as the cache's table is named."""
+    list(of_team(request).values(c=models.F("title")))
+    return JsonResponse([], safe=False)
+
+
 def other(request):
     titles(of_team(request).using("other"))
     return page(request)
@@ -213,6 +219,7 @@ urlpatterns = [
     path("own/rotate", rotate),
     path("own/member", lambda request: HttpResponse(request.session.get("member"))),
     path("own/cached", cached),
+    path("own/alias", alias),
     path("own/other", other),
     path("own/count-many", count_many),
     path("own/async", async_page),
