@@ -1,0 +1,62 @@
+import gzip
+import unittest
+from unittest.mock import patch
+
+from tidewire import ASGIMiddleware
+from tidewire._client import Client
+from tidewire._recording import current
+
+PAGE = b"<head></head>"
+HTML = (b"content-type", b"text/html")
+
+
+class ASGITest(unittest.IsolatedAsyncioTestCase):
+    def setUp(self):
+        self.enterContext(patch.object(Client, "ticket", return_value="t"))
+        self.enterContext(patch.object(Client, "script", return_value=b"script"))
+
+    async def serve(self, headers, parts, ends=True, path="/", root=""):
+        """Returns the headers and the body that leave the middleware, for a response in parts."""
+
+        async def app(scope, receive, send):
+            current.get().add("SELECT 1", None, "")
+            await send({"type": "http.response.start", "status": 200, "headers": headers})
+            for part in parts:
+                await send({"type": "http.response.body", "body": part, "more_body": True})
+            if ends:
+                await send({"type": "http.response.body"})
+
+        async def collect(message):
+            sent.append(message)
+
+        sent = []
+        scope = {"type": "http", "method": "GET", "path": path, "root_path": root, "headers": []}
+        await ASGIMiddleware(app)(scope, None, collect)
+        return sent[0]["headers"], b"".join(message.get("body", b"") for message in sent)
+
+    async def test_the_script_is_below_the_root(self):
+        _, body = await self.serve(
+            [HTML, (b"content-length", b"13")], [PAGE], path="/a/", root="/a"
+        )
+        self.assertIn(b'src="/a/_tidewire.js"', body)
+        _, body = await self.serve([], [], path="/a/_tidewire.js", root="/a")
+        self.assertEqual(body, b"script")
+
+    async def test_cookies_keep_their_own_lines(self):
+        cookies = [(b"set-cookie", b"a=1"), (b"set-cookie", b"b=2")]
+        headers, body = await self.serve([HTML, (b"content-length", b"13"), *cookies], [PAGE])
+        self.assertEqual([pair for pair in headers if pair[0] == b"set-cookie"], cookies)
+        self.assertIn((b"content-length", str(len(body)).encode()), headers)
+
+    async def test_streams_and_files_pass_before_they_end(self):
+        compressed = gzip.compress(PAGE)
+        for extra, parts in [
+            ([], [PAGE]),
+            ([(b"content-encoding", b"gzip")], [compressed] * 3),
+            ([(b"content-length", b"99"), (b"accept-ranges", b"bytes")], [PAGE]),
+            ([(b"content-length", b"99000000")], [PAGE]),
+        ]:
+            with self.subTest(extra):
+                headers, body = await self.serve([HTML, *extra], parts, ends=False)
+                self.assertEqual(body, b"".join(parts))
+                self.assertNotIn(b"tidewire-ticket", dict(headers))
