@@ -22,7 +22,8 @@ import (
 
 // setByNode lists the fields of private structs that a program has no reason to set.
 var setByNode = []string{
-	"EntityVisible", "Generated", "GuardInputs", "GuardIsPublic", "Implicit", "Judged", "NeedsRules",
+	"ByBackend", "EndpointRecord", "EntityVisible", "Generated", "GuardInputs", "GuardIsPublic",
+	"Implicit", "Judged", "NeedsRules", "TellsCauses",
 }
 
 // implementations has a value for each interface that a declaration can hold.
@@ -75,6 +76,9 @@ func checkConversion[From, To any](t *testing.T, convert func(From) To) {
 	t.Helper()
 	from, to := reflect.TypeFor[From](), reflect.TypeFor[To]()
 	for _, name := range fieldsOf(from) {
+		if _, has := to.FieldByName(name); !has && slices.Contains(setByNode, name) {
+			continue
+		}
 		var value From
 		fill(reflect.ValueOf(&value).Elem().FieldByName(name))
 		converted := reflect.ValueOf(convert(value))

@@ -303,13 +303,13 @@ paths:
     get:
       summary: Get the script that an adapter adds to HTML pages
       operationId: getPageScript
-      security: []
       responses:
         "200":
           description: A classic script. spec/adapters.md says how an adapter serves it.
           content:
             text/javascript:
               schema: {type: string}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/tickets:
     post:
       summary: Get a ticket for the statements that a live endpoint has run

@@ -26,7 +26,7 @@ func tryEveryRole(t *testing.T) {
 	const everyone = "none wrong unknown default backend view read admin"
 	// The first match counts.
 	allowed := []struct{ route, keys string }{
-		{`^OPTIONS |^GET /(healthz|readyz|metrics|ws|v1/(socket|hocuspocus|yjs/x))$`, everyone}, // sockets fail before authentication
+		{`^OPTIONS |^GET /(healthz|readyz|metrics|ws|v1/(page\.js|socket|hocuspocus|yjs/x))$`, everyone}, // sockets fail before authentication
 		{`^POST /v1/connections(/receive|/send)?$`, everyone},                                   // the HTTP transports of clients, like the sockets
 		{`^POST /v1/mutations/x/as$`, "default backend admin"},
 		{`^POST /v1/(mutations|console/session)`, ""},

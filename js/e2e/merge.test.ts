@@ -170,6 +170,20 @@ it.each([
     '<p role="alert">Saved</p><p data-tidewire-keep="">1</p>',
   ],
   [
+    "the text of a scaffold's flash message",
+    '<p style="color: green">Saved</p><b>1</b>',
+    '0',
+    '<p style="color: green"></p><b>2</b>',
+    '<p style="color: green">Saved</p><b>2</b>',
+  ],
+  [
+    'a widget and a paged table, whose only news is a token',
+    '<div><form><input type="hidden" value="1"></form></div><ul><li id="a">a</li><li id="b"><input type="hidden" value="1"></li></ul>',
+    "$('div').innerHTML = '<b>app</b>', $('#b').remove()",
+    '<div><form><input type="hidden" value="2"></form></div><ul><li id="a">a</li><li id="b"><input type="hidden" value="2"></li></ul>',
+    '<div><b>app</b></div><ul><li id="a">a</li></ul>',
+  ],
+  [
     'what a custom element has drawn before the copy',
     '<x-search a="1"><input></x-search>',
     '0',
@@ -191,6 +205,13 @@ it('a first check keeps what a script has done before the copy, also from later 
   expect(await markup()).toBe(`${widget}<ul><li>row</li><li>row</li></ul>`)
   await merge(served(0))
   expect(await markup()).toBe(`${widget}<ul></ul>`)
+})
+
+it('a first check shows the cards that a ticket has missed', async () => {
+  const cards = (...names: string[]) => `<main>${names.map((name) => `<div id="${name}">${name}</div>`).join('')}</main>`
+  await open(cards('a', 'b'))
+  await page.evaluate((html) => refresh(html, true), cards('c', 'b'))
+  expect(await markup()).toBe(cards('c', 'b'))
 })
 
 it('an untouched page equals each of a series of random versions', async () => {

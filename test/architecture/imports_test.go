@@ -143,6 +143,9 @@ func goFiles(t *testing.T) (files []string) {
 			return err
 		}
 		if d.IsDir() {
+			if _, err := os.Stat(filepath.Join(file, "go.mod")); err == nil && file != "." { // It is another module.
+				return filepath.SkipDir
+			}
 			if name := d.Name(); name == "bench" || name == "scripts" || name == "node_modules" || name == "testdata" || strings.HasPrefix(name, ".") && name != "." {
 				return filepath.SkipDir
 			}

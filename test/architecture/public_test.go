@@ -96,6 +96,7 @@ var nodeMethods = map[string][]string{
 		"AnalyzeSelect", "CheckPooler", "CheckPublishing", "CheckSQL", "CheckWrites", "Engine",
 		"Evaluate", "Gate", "LockWaits", "ObserveOmissions", "Obstacles", "PolicyCatalog",
 		"Prefetch", "ProfileTable", "Read", "Run", "RunOrShare", "RunShared", "Signature", "Since",
+		"TableWithoutKey",
 		"Survey", "Table",
 	},
 	"Row":    {"Complete"},

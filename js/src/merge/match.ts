@@ -5,7 +5,9 @@
 // it.
 
 const ROW = 'tr,li,article'
-export const FLASH = '[role=alert],[role=status],.messagelist,.messages,.flash,.alert,.notice'
+/** The usual marks of a flash message. The scaffolds of Rails give it only a colour. */
+export const FLASH =
+  '[role=alert],[role=status],.messagelist,.messages,.flash,.alert,.notice,#flash,#alert,#notice,p[style^="color:"]'
 export const TICK = '[type=checkbox],[type=radio]'
 const MARKED = '[id],[data-id],a[href],form[action],[type=checkbox],[type=radio],[type=hidden][name$="id" i]'
 /** An element with more marks holds many records, and stays the same if the first one goes. */

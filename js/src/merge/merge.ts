@@ -19,7 +19,7 @@ const SELECTED = ['selected', 'defaultSelected'] as const
 export interface MergeOptions {
   /**
    * Says that the server has probably changed nothing. The first differences are then taken for the
-   * work of scripts that ran before the copy was made, unless they concern texts or rows.
+   * work of scripts that ran before the copy was made, unless they concern texts or records.
    */
   readonly isCheck?: boolean
 }
@@ -91,6 +91,7 @@ export class Merge {
   #update(old: ChildNode, next: ChildNode): ChildNode {
     const live = this.#twinOf(old)
     if (old.isEqualNode(next) || (old instanceof Element && old.matches(KEPT))) return old
+    if (this.#isFlash(old) && textOf(old) && !textOf(next)) return old
     const isTicked = old instanceof Element && strandsTick(old, next as Element, this.#editedIn(old))
     if (isTicked || this.#edited.includes(live as Element)) {
       // A new token against forgery is nothing that the user waits for.
@@ -115,7 +116,7 @@ export class Merge {
     const olds = [...oldParent.childNodes]
     if (this.#wasRewritten(olds) && !this.#hasEdits(live)) {
       // Where a script has replaced what the server changes, the server wins.
-      if (oldParent.innerHTML === newParent.innerHTML) newParent.replaceChildren(...olds)
+      if (contentOf(oldParent) === contentOf(newParent)) newParent.replaceChildren(...olds)
       else live.replaceChildren(...[...newParent.childNodes].map((child) => this.#create(child)))
       return
     }
@@ -130,8 +131,11 @@ export class Merge {
     let hasMoved = false
     for (const next of [...newParent.childNodes]) {
       const old = pairs.get(next)
-      const isKnown = old && (this.#twinOf(old).isConnected || old.isEqualNode(next))
-      const shown = isKnown ? this.#update(old, next) : next
+      const isShown = old && this.#twinOf(old).isConnected
+      // What a script has taken out of the page, such as another page of a table, stays out.
+      const isKnown = old && (isShown || markupOf(old) === markupOf(next))
+      let shown = isKnown ? old : next
+      if (isShown) shown = this.#update(old, next)
       if (shown !== next) next.replaceWith(shown)
       const twin = isKnown ? this.#twinOf(shown) : this.#create(next)
       // A text moves with the element before it.
@@ -140,7 +144,7 @@ export class Merge {
         hasMoved = !isKnown || place < lastPlace
         lastPlace = Math.max(lastPlace, place)
       }
-      const isPlaced = isKnown ? hasMoved && twin.parentNode === live : this.#admit(next, old, strangers)
+      const isPlaced = isKnown ? hasMoved && twin.parentNode === live : this.#admit(live, next, old, strangers)
       if (isPlaced && !(isKnown && this.#isLearning)) place(live, twin, previous)
       previous = childHolding(live, twin) ?? previous
     }
@@ -179,19 +183,24 @@ export class Merge {
       this.isHolding = true
       return false
     }
-    if (old instanceof Element) {
-      const isFlash = old.closest(FLASH) || textOf(old.querySelector(FLASH) ?? undefined) === (textOf(old) || undefined)
-      if (isFlash && performance.now() < this.#createdAt + FLASH_MS) return false
-      if (this.#isLearning && !isRow(old) && !isFlash) return true
-    }
+    if (this.#isFlash(old)) return false
+    if (this.#isLearning && old instanceof Element && !isItem(old) && !old.closest(FLASH)) return true
     if (!twin.isConnected) removeCopies(strangers, old)
     twin.remove()
     return true
   }
 
+  /** Reports whether a node is, or only wraps, a flash message that is still to be shown. */
+  #isFlash(old: Node): boolean {
+    if (!(old instanceof Element) || performance.now() >= this.#createdAt + FLASH_MS) return false
+    const inner = old.querySelector(FLASH)
+    return Boolean(old.closest(FLASH) || (inner && textOf(inner) && textOf(inner) === textOf(old)))
+  }
+
   /** Reports whether a new node goes into the page, where it replaces a script's version of it. */
-  #admit(next: ChildNode, old: ChildNode | undefined, strangers: Set<Element>): boolean {
-    if (this.#isLearning && next instanceof Element && !isRow(next)) return false
+  #admit(parent: Element, next: ChildNode, old: ChildNode | undefined, strangers: Set<Element>): boolean {
+    const mayBeWrapped = this.#isLearning && next instanceof Element && !isItem(next)
+    if (mayBeWrapped && textOf(parent).includes(textOf(next))) return false
     removeCopies(strangers, next)
     if (old) removeCopies(strangers, old)
     return true
@@ -213,6 +222,18 @@ function dropScripts(root: Element): void {
 }
 
 const textOf = (node: Node | undefined): string => node?.textContent?.replace(/\s+/g, ' ').trim() ?? ''
+
+/** Returns markup without its hidden fields, whose tokens differ in each response. */
+const withoutHidden = (html: string): string => html.replace(/<input[^>]* type="hidden"[^>]*>/g, '')
+const contentOf = (element: Element): string => withoutHidden(element.innerHTML)
+const markupOf = (node: Node) => (node instanceof Element ? withoutHidden(node.outerHTML) : node.nodeValue)
+
+/** Reports whether an element looks like a record. */
+function isItem(element: Element): boolean {
+  const isAlike = (other: Element | null) => other?.localName === element.localName && other.className === element.className
+  const hasLink = element.querySelector('a[href]:not([href^="#"])') !== null
+  return isRow(element) || hasLink || isAlike(element.previousElementSibling) || isAlike(element.nextElementSibling)
+}
 
 /** Removes the first of some elements that shows the same as a node. */
 function removeCopies(elements: Set<Element>, node: Node): void {

@@ -31,6 +31,7 @@ export class LivePage implements Subject {
   /** The server's last version, once it has been fetched. */
   #latest: Document | undefined
   #request: XMLHttpRequest | undefined
+  #title = document.title
   #submittedUntil = 0
   #state: RefreshState | 'ended' | undefined
 
@@ -133,7 +134,9 @@ export class LivePage implements Subject {
   #show(isCheck = false): void {
     const page = this.#latest
     if (!page) return
-    document.title = page.title
+    // A script may have added to the title.
+    if (page.title !== this.#title) document.title = page.title
+    this.#title = page.title
     this.#merge.apply(page.body, { isCheck })
     const { added } = this.#merge
     for (const element of added) Object(globalThis).htmx?.process(element)
