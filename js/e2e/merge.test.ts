@@ -208,7 +208,8 @@ it('a first check keeps what a script has done before the copy, also from later 
 })
 
 it('a first check shows the cards that a ticket has missed', async () => {
-  const cards = (...names: string[]) => `<main>${names.map((name) => `<div id="${name}">${name}</div>`).join('')}</main>`
+  const cards = (...names: string[]) =>
+    `<main>${names.map((name) => `<div id="${name}">${name}</div>`).join('')}</main>`
   await open(cards('a', 'b'))
   await page.evaluate((html) => refresh(html, true), cards('c', 'b'))
   expect(await markup()).toBe(cards('c', 'b'))

@@ -230,7 +230,8 @@ const markupOf = (node: Node) => (node instanceof Element ? withoutHidden(node.o
 
 /** Reports whether an element looks like a record. */
 function isItem(element: Element): boolean {
-  const isAlike = (other: Element | null) => other?.localName === element.localName && other.className === element.className
+  const isAlike = (other: Element | null) =>
+    other?.localName === element.localName && other.className === element.className
   const hasLink = element.querySelector('a[href]:not([href^="#"])') !== null
   return isRow(element) || hasLink || isAlike(element.previousElementSibling) || isAlike(element.nextElementSibling)
 }
