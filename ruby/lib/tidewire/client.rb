@@ -41,7 +41,9 @@ module Tidewire
       raise 'the response has no ticket' unless ticket&.match?(/\A[\w-]+\z/)
 
       @logged = nil
-      ticket
+      # A late ticket could miss a change. It causes no pause, because the read has not timed out:
+      # this thread has only waited for Ruby's global lock.
+      Tidewire.now <= deadline ? ticket : NO_TICKET
     rescue StandardError => e
       @paused_until = Tidewire.now + PAUSE_SECONDS
       log(e)
@@ -78,7 +80,7 @@ module Tidewire
       }.compact
     end
 
-    # Returns a successful response, or raises. A late ticket could miss a change, so it is an error.
+    # Returns a successful response, or raises.
     def exchange(request, deadline)
       idle = @idle.compute_if_absent(Process.pid) { Concurrent::Array.new }
       http = idle.pop || connect
@@ -86,7 +88,6 @@ module Tidewire
       response = http.request(request)
       idle.push(http)
       raise "the response has status #{response.code}" unless response.is_a?(Net::HTTPOK)
-      raise 'the response came too late' if Tidewire.now > deadline
 
       response
     end
