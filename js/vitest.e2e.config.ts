@@ -8,7 +8,7 @@ import { serverTests } from './e2e/stages.js'
 const LONG_ONLY = [
   'e2e/starters.test.ts',
   'e2e/workspace.test.ts',
-  'e2e/guide-{existing-app,go,live-endpoints}.test.ts',
+  'e2e/guide-{existing-app,go,live-endpoints,rails}.test.ts',
   'e2e/live-endpoints-drivers.test.ts',
   'e2e/server-actions.test.ts',
   'e2e/next-route.test.ts',

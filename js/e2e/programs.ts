@@ -52,6 +52,8 @@ const PROGRAMS = [
   { name: 'php', installed: inPath('php'), files: ['dev', 'backend-languages'] },
   { name: 'composer', installed: inPath('composer'), files: ['guide-laravel'] },
   { name: 'Laravel', installed: existsSync('/usr/share/php/Illuminate/autoload.php'), files: ['guide-laravel'] },
+  // Only a long run installs Rails.
+  { name: 'Rails', installed: process.env.TIDEWIRE_TEST_LONG !== '1' || inPath('puma'), files: ['guide-rails'] },
   { name: 'python3', installed: inPath('python3'), files: ['dev', 'backend-languages'] },
   { name: 'micromamba', installed: inPath('micromamba'), files: ['guide-django', 'live-endpoints-drivers'] },
   { name: 'curl', installed: inPath('curl'), files: ['dev'] },
