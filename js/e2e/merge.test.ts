@@ -85,6 +85,12 @@ describe("the user's input", () => {
     expect([await page.innerText('h1'), await values()]).toEqual(['v2', expected])
   })
 
+  it('a form keeps its version while an editor shows the text of a hidden field', async () => {
+    await open(form(1))
+    await run("$('textarea').hidden = true")
+    expect([await merge(form(2)), await values()]).toEqual([true, ['1', 'title 1', 'body 1', 'open']])
+  })
+
   it('typed text keeps its focus and its row while the rows around it move', async () => {
     const list = rows(
       'div',
@@ -182,6 +188,13 @@ it.each([
     "$('div').innerHTML = '<b>app</b>', $('#b').remove()",
     '<div><form><input type="hidden" value="2"></form></div><ul><li id="a">a</li><li id="b"><input type="hidden" value="2"></li></ul>',
     '<div><b>app</b></div><ul><li id="a">a</li></ul>',
+  ],
+  [
+    'forms whose fields have the names of properties',
+    '<form id="a"><input name="children" value="1"></form><form id="b"><input name="remove"></form>',
+    '0',
+    '<form id="a"><input name="children" value="2"></form>',
+    '<form id="a"><input name="children" value="2"></form>',
   ],
   [
     'what a custom element has drawn before the copy',

@@ -46,7 +46,8 @@ function note({ target, type }: Event): void {
 
 /** Returns all values of a scope as one text, with the default in place of one control's value. */
 function valuesOf(scope: Element, reset?: Element): string {
-  const outside = scope.id ? document.querySelectorAll(`[form="${CSS.escape(scope.id)}"]`) : []
+  const id = scope.getAttribute('id')
+  const outside = id ? document.querySelectorAll(`[form="${CSS.escape(id)}"]`) : []
   const controls = [scope, ...scope.querySelectorAll(CONTROL), ...outside].filter((one) => one.matches(CONTROL))
   return JSON.stringify(controls.map((control) => readControl(control, control === reset)))
 }

@@ -19,13 +19,17 @@ export interface Hints {
   editedIn(old: Element): Element | undefined
 }
 
+/** In a form, a field named `children` would hide that property. */
+export const childrenOf = (parent: Node): Element[] =>
+  [...parent.childNodes].filter((child) => child instanceof Element)
+
 export const isRow = (node: Node): boolean => node instanceof Element && node.matches(ROW)
 
 /** Returns, for each new child that has one, its old self. */
 export function matchChildren(oldParent: Element, newParent: Element, hints: Hints): Map<Node, ChildNode> {
   const pairs = new Map<Node, ChildNode>()
-  const olds = new Set(oldParent.children)
-  const news = new Set(newParent.children)
+  const olds = new Set(childrenOf(oldParent))
+  const news = new Set(childrenOf(newParent))
   function pair(old: Element | undefined, next: Element | undefined): void {
     if (!old || !next || old.localName !== next.localName || !olds.has(old) || !news.has(next)) return
     pairs.set(next, old)

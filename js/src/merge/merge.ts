@@ -4,16 +4,25 @@
 // HTML is compared with that copy, and only the differences are made on the twins. For example, a
 // menu that a script has opened stays open, because the server has not changed its class.
 import { acceptValues, editedScopes, watchEdits } from './edits.js'
-import { FLASH, isRow, matchChildren, strandsTick, TICK } from './match.js'
+import { childrenOf, FLASH, matchChildren, strandsTick } from './match.js'
+import {
+  childHolding,
+  contentOf,
+  detach,
+  dropScripts,
+  isItem,
+  markupOf,
+  newValueOf,
+  place,
+  removeCopies,
+  textOf,
+  updateAttributes,
+  updateEditor,
+} from './nodes.js'
 
 const KEPT = '[data-tidewire-keep],[data-turbo-permanent]'
 /** Only the first response has a flash message, which stays for this long. */
 export const FLASH_MS = 20_000
-
-/** The properties of a field's state, and of its default. */
-const VALUE = ['value', 'defaultValue'] as const
-const CHECKED = ['checked', 'defaultChecked'] as const
-const SELECTED = ['selected', 'defaultSelected'] as const
 
 /** Options of {@link Merge.apply}. */
 export interface MergeOptions {
@@ -87,13 +96,19 @@ export class Merge {
     return this.#edited.some((scope) => live.contains(scope))
   }
 
+  /** Reports whether the user has changed a field in a node, or is about to type there. */
+  #isInUse(live: Node): boolean {
+    const focused = document.activeElement
+    return this.#hasEdits(live) || (live.contains(focused) && Boolean(focused?.matches(':read-write')))
+  }
+
   /** Makes a node's changes on its twin. Returns the version that the twin then shows. */
   #update(old: ChildNode, next: ChildNode): ChildNode {
     const live = this.#twinOf(old)
     if (old.isEqualNode(next) || (old instanceof Element && old.matches(KEPT))) return old
     if (this.#isFlash(old) && textOf(old) && !textOf(next)) return old
     const isTicked = old instanceof Element && strandsTick(old, next as Element, this.#editedIn(old))
-    if (isTicked || this.#edited.includes(live as Element)) {
+    if (isTicked || this.#outdatesEditor(old, next) || this.#edited.includes(live as Element)) {
       // A new token against forgery is nothing that the user waits for.
       this.isHolding ||= textOf(old) !== textOf(next)
       return old
@@ -105,19 +120,31 @@ export class Merge {
       const isDrawnByItself = this.#isFirst && next.localName.includes('-') && !next.firstElementChild
       if (!isDrawnByItself || !old.firstElementChild) this.#updateChildren(old, next)
       Object.assign(live, value)
+      if (!this.#isLearning) updateEditor(old, next)
     } else {
       live.nodeValue = next.nodeValue
     }
     return next
   }
 
+  /**
+   * Reports whether the server has changed a form's text that an editor shows in place of its
+   * field. That editor would save its old text, under the form's new version.
+   */
+  #outdatesEditor(old: Node, next: Node): boolean {
+    if (!(old instanceof HTMLFormElement && next instanceof Element)) return false
+    const form = this.#twinOf(old) as Element
+    if (!form.querySelector('[contenteditable]:not(trix-editor),iframe,.CodeMirror')) return false
+    const texts = new Set([...next.querySelectorAll('textarea')].map(({ defaultValue }) => defaultValue))
+    const isReplaced = (field: Node) => !(this.#twinOf(field) as Element).checkVisibility({ visibilityProperty: true })
+    return [...old.querySelectorAll('textarea')].some((field) => !texts.has(field.defaultValue) && isReplaced(field))
+  }
+
   #updateChildren(oldParent: Element, newParent: Element): void {
     const live = this.#twinOf(oldParent) as Element
     const olds = [...oldParent.childNodes]
-    if (this.#wasRewritten(olds) && !this.#hasEdits(live)) {
-      // Where a script has replaced what the server changes, the server wins.
-      if (contentOf(oldParent) === contentOf(newParent)) newParent.replaceChildren(...olds)
-      else live.replaceChildren(...[...newParent.childNodes].map((child) => this.#create(child)))
+    if (this.#wasRewritten(olds)) {
+      this.#updateRewritten(oldParent, newParent)
       return
     }
     const pairs = matchChildren(oldParent, newParent, { editedIn: (old) => this.#editedIn(old) })
@@ -152,6 +179,23 @@ export class Merge {
     newParent.append(...held)
   }
 
+  /**
+   * Where a script has replaced what the server changes, the server wins, but not over the user.
+   */
+  #updateRewritten(old: Element, next: Element): void {
+    const live = this.#twinOf(old) as Element
+    const isChanged = contentOf(old) !== contentOf(next)
+    if (!isChanged || this.#isInUse(live)) {
+      this.isHolding ||= isChanged
+      next.replaceChildren(...old.childNodes)
+    } else if (live.localName.includes('-')) {
+      // A custom element draws its content when it is added.
+      live.replaceWith(this.#create(next))
+    } else {
+      live.replaceChildren(...[...next.childNodes].map((child) => this.#create(child)))
+    }
+  }
+
   /** Reports whether a script has replaced all that the server had put into an element. */
   #wasRewritten(olds: readonly ChildNode[]): boolean {
     const shown = olds.filter((old) => old instanceof Element || textOf(old))
@@ -171,7 +215,7 @@ export class Merge {
    */
   #strangersIn(live: Element, olds: readonly ChildNode[]): Set<Element> {
     const twins = new Set(olds.map((old) => this.#twinOf(old)))
-    return new Set([...live.children].filter((child) => !twins.has(child) && !this.#hasEdits(child)))
+    return new Set(childrenOf(live).filter((child) => !twins.has(child) && !this.#hasEdits(child)))
   }
 
   /**
@@ -186,7 +230,7 @@ export class Merge {
     if (this.#isFlash(old)) return false
     if (this.#isLearning && old instanceof Element && !isItem(old) && !old.closest(FLASH)) return true
     if (!twin.isConnected) removeCopies(strangers, old)
-    twin.remove()
+    detach(twin)
     return true
   }
 
@@ -201,6 +245,9 @@ export class Merge {
   #admit(parent: Element, next: ChildNode, old: ChildNode | undefined, strangers: Set<Element>): boolean {
     const mayBeWrapped = this.#isLearning && next instanceof Element && !isItem(next)
     if (mayBeWrapped && textOf(parent).includes(textOf(next))) return false
+    // A script may show a new record as a form, which stands for it while the user needs that.
+    const namesake = next instanceof Element && document.getElementById(next.getAttribute('id') ?? '')
+    if (namesake && namesake.parentNode === parent && this.#isInUse(namesake)) return false
     removeCopies(strangers, next)
     if (old) removeCopies(strangers, old)
     return true
@@ -212,80 +259,4 @@ export class Merge {
     if (live instanceof Element) this.added.push(live)
     return live
   }
-}
-
-/**
- * A refresh runs no script. Without scripting, a `noscript` has other children than in the page.
- */
-function dropScripts(root: Element): void {
-  for (const element of root.querySelectorAll('script,noscript')) element.remove()
-}
-
-const textOf = (node: Node | undefined): string => node?.textContent?.replace(/\s+/g, ' ').trim() ?? ''
-
-/** Returns markup without its hidden fields, whose tokens differ in each response. */
-const withoutHidden = (html: string): string => html.replace(/<input[^>]* type="hidden"[^>]*>/g, '')
-const contentOf = (element: Element): string => withoutHidden(element.innerHTML)
-const markupOf = (node: Node) => (node instanceof Element ? withoutHidden(node.outerHTML) : node.nodeValue)
-
-/** Reports whether an element looks like a record. */
-function isItem(element: Element): boolean {
-  const isAlike = (other: Element | null) =>
-    other?.localName === element.localName && other.className === element.className
-  const hasLink = element.querySelector('a[href]:not([href^="#"])') !== null
-  return isRow(element) || hasLink || isAlike(element.previousElementSibling) || isAlike(element.nextElementSibling)
-}
-
-/** Removes the first of some elements that shows the same as a node. */
-function removeCopies(elements: Set<Element>, node: Node): void {
-  if (!elements.size || !(node instanceof Element)) return
-  const [id, text] = [node.getAttribute('id'), textOf(node)]
-  const isSame = (one: Element) => (id ? one.getAttribute('id') === id : text !== '' && textOf(one) === text)
-  const same = [...elements].find((one) => one.localName === node.localName && isSame(one))
-  if (!same) return
-  same.remove()
-  elements.delete(same)
-}
-
-function updateAttributes(live: Element, old: Element, next: Element): void {
-  for (const name of new Set([...old.getAttributeNames(), ...next.getAttributeNames()])) {
-    const attribute = next.getAttributeNode(name)
-    if (old.getAttribute(name) === next.getAttribute(name) || name === 'nonce') continue
-    if (name === 'class') {
-      live.classList.remove(...[...old.classList].filter((one) => !next.classList.contains(one)))
-      live.classList.add(...[...next.classList].filter((one) => !old.classList.contains(one)))
-    } else if (attribute) {
-      // Unlike `setAttribute`, this takes names such as `@click`.
-      live.setAttributeNode(document.importNode(attribute))
-    } else {
-      live.removeAttribute(name)
-    }
-  }
-}
-
-/**
- * Returns the property that a field gets from its new default, unless a script has set another
- * value. A field that has ever been edited would not follow its default by itself.
- */
-function newValueOf(live: Node, old: Element, next: Element): object | undefined {
-  if (!next.matches('input:not([type=file]),textarea,option')) return undefined
-  const isTick = next.matches(TICK)
-  const [name, standard] = next.matches('option') ? SELECTED : isTick ? CHECKED : VALUE
-  const [current, was, is] = [Reflect.get(live, name), Reflect.get(old, standard), Reflect.get(next, standard)]
-  return current === was && was !== is ? { [name]: is } : undefined
-}
-
-/** Puts a node behind another, or first. Where the browser can, a moved one keeps its focus. */
-function place(parent: Element, node: Node, previous: Node | undefined): void {
-  const following = previous ? previous.nextSibling : parent.firstChild
-  if (node === following) return
-  if (node.isConnected && 'moveBefore' in Element.prototype) parent.moveBefore(node, following)
-  else parent.insertBefore(node, following)
-}
-
-/** Returns the child of a parent that is a node, or that a widget has wrapped around it. */
-function childHolding(parent: Node, node: Node | null): ChildNode | undefined {
-  let child = node
-  while (child && child.parentNode !== parent) child = child.parentNode
-  return (child as ChildNode | null) ?? undefined
 }

@@ -90,8 +90,15 @@ export class LivePage implements Subject {
     request.setRequestHeader('Cache-Control', 'no-cache')
     request.onloadend = () => {
       if (this.#request !== request) return
-      if (address === addressOf(location.href)) this.#receive(request, reason, after)
-      else this.#follower.abandoned()
+      try {
+        if (address === addressOf(location.href)) this.#receive(request, reason, after)
+        else this.#follower.abandoned()
+      } catch (error) {
+        // After half a merge, the copy no longer says what the page shows.
+        this.stop()
+        this.onState('ended')
+        throw error
+      }
     }
     request.send()
   }
