@@ -14,8 +14,7 @@ const app = new GuideApp()
 const { folder } = app
 const LIST = '/admin/board/task/'
 const TIMEOUT_MS = 60_000
-// The locked Python has setuptools, so pip needs no registry. It reads "0" as turning isolation
-// off.
+// The locked Python has setuptools, so pip needs no registry. For pip, "0" turns isolation off.
 const OFFLINE = { PIP_NO_INDEX: '1', PIP_NO_BUILD_ISOLATION: '0' }
 const shell = (command: string) => execSync(command, { cwd: folder, env: { ...app.env, ...OFFLINE }, stdio: 'pipe' })
 

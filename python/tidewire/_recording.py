@@ -4,14 +4,15 @@ import json
 import math
 import re
 import time
-from collections.abc import Mapping, Sequence
 from contextvars import ContextVar
 from datetime import date
+from functools import lru_cache
 from typing import Any
 from uuid import UUID
 
 MAX_BYTES = 1_000_000
 MAX_TEXT = 1000
+MAX_CACHED_SQL = 10_000
 # Tidewire cannot parse this statement, and so follows the request by a timer.
 UNKNOWN_STATEMENT = '{"sql":""}'
 # Tidewire matches this parameter with every value.
@@ -31,7 +32,7 @@ class Recording:
         self._bytes = 0
 
     def add(self, sql: object, params: Any, style: str) -> None:
-        """Adds a statement with its parameters.
+        """Adds a statement with its parameters, or with `...` if those are unknown.
 
         The style is "$" or "?" if the driver takes `%s` and `%(name)s`, and names the placeholder
         that replaces those. It is empty if the statement has the database's own placeholders.
@@ -56,27 +57,32 @@ def _to_json(sql: object, params: Any, style: str) -> str:
     if not isinstance(sql, str):
         return UNKNOWN_STATEMENT
     if style and params is not None:
-        sql, params = _convert(sql, params, style)
-    values = [_to_value(param) for param in params] if isinstance(params, Sequence) else []
-    return _encode({"sql": sql, "params": values})
+        convert = _convert_cached if len(sql) <= MAX_CACHED_SQL else _convert
+        text, keys = convert(sql, style)
+        values = [UNKNOWN_VALUE if params is ... else _to_value(params[key]) for key in keys]
+    else:
+        text = _encode(sql)
+        values = [_to_value(param) for param in params] if isinstance(params, (list, tuple)) else []
+    return f'{{"sql":{text},"params":{_encode(values)}}}'
 
 
-def _convert(sql: str, params: Any, style: str) -> tuple[str, list[object]]:
-    """Returns a statement with the database's placeholders, and their values in order.
+def _convert(sql: str, style: str) -> tuple[str, list[str | int]]:
+    """Returns a statement as JSON with the database's placeholders, and the keys of their values.
 
-    For example, `a = %(x)s AND b LIKE 'c%%'` becomes `a = $1 AND b LIKE 'c%'`. Parameters that are
-    neither a sequence nor a mapping stand for unknown values.
+    For example, `a = %(x)s AND b LIKE 'c%%'` becomes `a = $1 AND b LIKE 'c%'`, with the key "x".
     """
-    values: list[object] = []
-    is_known = isinstance(params, (Sequence, Mapping))
+    keys: list[str | int] = []
 
     def replace(found: re.Match[str]) -> str:
         if found[0] == "%%":
             return "%"
-        values.append(params[found[1] or len(values)] if is_known else UNKNOWN_VALUE)
-        return f"${len(values)}" if style == "$" else "?"
+        keys.append(found[1] or len(keys))
+        return f"${len(keys)}" if style == "$" else "?"
 
-    return _PLACEHOLDER.sub(replace, sql), values
+    return _encode(_PLACEHOLDER.sub(replace, sql)), keys
+
+
+_convert_cached = lru_cache(maxsize=256)(_convert)
 
 
 def _to_value(param: object) -> object:
