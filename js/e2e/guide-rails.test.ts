@@ -180,7 +180,8 @@ it('a new row that a Turbo Stream shows as a form waits for its author', async (
   sql(`UPDATE tasks SET title = title || '!'; INSERT INTO tasks (title) VALUES ('Tar the hull')`)
   await heads(ann, '3 tasks')
   expect(await ann.inputValue('#task_title')).toBe('Mend nets')
-  expect(await ann.locator('turbo-frame').count()).toBe(3)
+  const cards = await ann.locator('turbo-frame').allTextContents()
+  expect(cards.map((text) => text.trim())).toEqual(['Buy rope!', '', 'Tar the hull'])
 })
 
 it("Action Text's editor shows the text that belongs to its lock_version", async () => {

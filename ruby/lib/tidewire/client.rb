@@ -61,7 +61,8 @@ module Tidewire
       @script_until = Tidewire.now + SCRIPT_SECONDS
       @script
     rescue StandardError => e
-      @script_until = Tidewire.now + PAUSE_SECONDS if @script
+      # A server that hangs must not hold a thread for each page.
+      @script_until = Tidewire.now + PAUSE_SECONDS if @script || e.is_a?(Timeout::Error)
       log(e)
       @script
     end

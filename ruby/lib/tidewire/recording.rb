@@ -51,6 +51,7 @@ module Tidewire
       @began_at = Tidewire.now
       @statements = Set.new
       @bytes = 0
+      @sources = Hash.new { |known, connection| known[connection] = source_of(connection) }.compare_by_identity
     end
 
     def empty? = @statements.empty?
@@ -60,11 +61,10 @@ module Tidewire
       name = payload[:name].to_s
       return if IGNORED.match?(name)
 
-      source = payload[:connection].pool.db_config.configuration_hash
-      primary = Recording.primary
-      store(payload) if source[:database] == primary[:database] || name == ENQUEUE
+      source = @sources[payload[:connection]]
+      store(payload) if source != :other || name == ENQUEUE
       # A replica has the same tables, but may still lack a change at its signal.
-      @statements << UNKNOWN if source.slice(:host, :port, :database) != primary.slice(:host, :port, :database)
+      @statements << UNKNOWN if source != :primary
     rescue StandardError
       @statements << UNKNOWN
     end
@@ -75,6 +75,14 @@ module Tidewire
     end
 
     private
+
+    # Returns :primary, :replica or :other.
+    def source_of(connection)
+      settings = connection.pool.db_config.configuration_hash
+      return :other if settings[:database] != Recording.primary[:database]
+
+      settings.slice(:host, :port) == Recording.primary.slice(:host, :port) ? :primary : :replica
+    end
 
     def store(payload)
       binds = payload[:type_casted_binds]

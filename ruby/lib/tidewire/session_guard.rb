@@ -49,7 +49,7 @@ module Tidewire
     def without_times(value)
       case value
       when Hash then value.transform_values { |member| without_times(member) }
-      when String then ISO_TIME.match?(value) ? :time : value
+      when String then ISO_TIME.match?(value.b) ? :time : value
       when Numeric then (value - Time.now.to_i).abs < YEAR_SECONDS ? :time : value
       else value
       end
