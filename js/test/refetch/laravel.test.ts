@@ -101,8 +101,12 @@ describe('Blade', () => {
     const field = leaveText('Buy', holder.querySelector('input') as HTMLInputElement)
     await change(site)
     expect([holder.textContent, field.isConnected]).toEqual(['1', true])
+    const region = holder.firstElementChild
+    const destroyTree = vi.fn()
+    vi.stubGlobal('Alpine', { destroyTree })
     field.value = ''
     await change(site)
+    expect(destroyTree).toHaveBeenCalledExactlyOnceWith(region)
     expect([holder.textContent, field.isConnected]).toEqual(['3', false])
   })
 })

@@ -92,6 +92,8 @@ export class BladeRegions {
     const added = fresh ? [document.importNode(fresh, true)] : []
     // The copy is made before Alpine sees the element.
     for (const element of added) this.adopt(element)
+    // Alpine does not clean up after the removal of an element that it has not started itself.
+    Object(globalThis).Alpine?.destroyTree?.(region)
     region.replaceWith(...added)
     announce(added)
   }
