@@ -9,7 +9,8 @@ const ROW = 'tr,li,article'
 export const FLASH =
   '[role=alert],[role=status],.messagelist,.messages,.flash,.alert,.notice,#flash,#alert,#notice,p[style^="color:"]'
 export const TICK = '[type=checkbox],[type=radio]'
-const MARKED = '[id],[data-id],a[href],form[action],[type=checkbox],[type=radio],[type=hidden][name$="id" i]'
+const HIDDEN_ID = '[type=hidden][name$="id" i]'
+const MARKED = `[id],[data-id],a[href],form[action],${TICK},${HIDDEN_ID}`
 /** An element with more marks holds many records, and stays the same if the first one goes. */
 const MARKS_OF_A_RECORD = 8
 
@@ -51,6 +52,7 @@ export function matchChildren(oldParent: Element, newParent: Element, hints: Hin
   pairBy((one) => one.outerHTML)
   for (const [old, next] of byMarks(olds, news, hints)) pair(old, next)
   for (const old of olds) pair(old, withSameForm(old, hints, news))
+  pairBy((one) => (one.localName === 'form' && !hints.editedIn(one) ? formKeyOf(one) : undefined))
   // Elements without marks can only be told apart by their order. That will not do for an edit.
   const isPlain = (one: Element) => !marksOf(one).length && !hints.editedIn(one)
   pairBy((one) => (isPlain(one) ? kindOf(one) : undefined))
@@ -96,7 +98,8 @@ function kindOf(element: Element): string {
 }
 
 function markOf(element: Element): string {
-  return ['data-id', 'href', 'action', 'value', 'id'].map((name) => element.getAttribute(name)).find(Boolean) ?? ''
+  const names = element.matches(`${TICK},${HIDDEN_ID}`) ? ['value', 'id'] : ['data-id', 'href', 'action', 'id']
+  return names.map((name) => element.getAttribute(name)).find(Boolean) ?? ''
 }
 
 function marksOf(element: Element): string[] {
@@ -146,6 +149,6 @@ function withSameForm(old: Element, hints: Hints, news: Set<Element>): Element |
 }
 
 function formKeyOf(form: Element): string {
-  const ids = [...form.querySelectorAll('[type=hidden][name$="id" i]')].map(markOf)
+  const ids = [...form.querySelectorAll(HIDDEN_ID)].map(markOf)
   return [kindOf(form), form.getAttribute('action'), ids].join()
 }

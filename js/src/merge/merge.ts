@@ -12,6 +12,7 @@ import {
   dropScripts,
   isItem,
   markupOf,
+  namesakeIn,
   newValueOf,
   place,
   removeCopies,
@@ -173,7 +174,7 @@ export class Merge {
       }
       const isPlaced = isKnown ? hasMoved && twin.parentNode === live : this.#admit(live, next, old, strangers)
       if (isPlaced && !(isKnown && this.#isLearning)) place(live, twin, previous)
-      previous = childHolding(live, twin) ?? previous
+      previous = childHolding(live, twin) ?? namesakeIn(live, next) ?? previous
     }
     // The copy keeps these, so that a later merge removes them.
     newParent.append(...held)
@@ -246,8 +247,8 @@ export class Merge {
     const mayBeWrapped = this.#isLearning && next instanceof Element && !isItem(next)
     if (mayBeWrapped && textOf(parent).includes(textOf(next))) return false
     // A script may show a new record as a form, which stands for it while the user needs that.
-    const namesake = next instanceof Element && document.getElementById(next.getAttribute('id') ?? '')
-    if (namesake && namesake.parentNode === parent && this.#isInUse(namesake)) return false
+    const namesake = namesakeIn(parent, next)
+    if (namesake && this.#isInUse(namesake)) return false
     removeCopies(strangers, next)
     if (old) removeCopies(strangers, old)
     return true

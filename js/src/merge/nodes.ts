@@ -94,3 +94,9 @@ export function childHolding(parent: Node, node: Node | null): ChildNode | undef
 export function detach(node: Node): void {
   node.parentNode?.removeChild(node)
 }
+
+/** Returns the child of an element in the page that has a node's id. */
+export function namesakeIn(parent: Element, node: Node): Element | undefined {
+  const found = node instanceof Element ? document.getElementById(node.getAttribute('id') ?? '') : null
+  return found?.parentNode === parent ? found : undefined
+}
