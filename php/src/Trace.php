@@ -2,8 +2,8 @@
 
 namespace Tidewire;
 
-use Illuminate\Database\{Connection, MySqlConnection};
 use Illuminate\Database\Events\QueryExecuted;
+use Illuminate\Database\MySqlConnection;
 
 /** The state of one request: its statements, and the calls that wait for its end. */
 class Trace
@@ -17,6 +17,7 @@ class Trace
     public ?string $database = null; // It is set only on MySQL.
     private int $began;
     private int $bytes = 0;
+    private array $storePatterns = []; // The keys are the table prefixes of connections.
     private array $statements = []; // The keys are the JSON of each statement.
 
     /** A skipped request records nothing. */
@@ -68,7 +69,9 @@ class Trace
     /** Recognizes Laravel's database drivers of sessions and caches, whose rows any request changes. */
     private function isOfStore(QueryExecuted $query): bool
     {
-        $table = $this->storeTablePattern($query->connection);
+        $prefix = (string) $query->connection->getTablePrefix();
+        $this->storePatterns[$prefix] ??= $this->storeTablePattern($prefix);
+        $table = $this->storePatterns[$prefix];
         $read = "select \* from $table where .(id|key).";
         $write = "(update|delete from|insert[a-z ]* into) $table";
 
@@ -76,13 +79,13 @@ class Trace
     }
 
     /** Returns a regular expression for the quoted name of a table of sessions or of the cache. */
-    private function storeTablePattern(Connection $connection): string
+    private function storeTablePattern(string $prefix): string
     {
         $tables = [config('cache.stores.database.table') ?? 'cache', 'cache_locks'];
         if (config('session.driver') === 'database') {
             $tables[] = config('session.table');
         }
-        $names = array_map(fn (?string $table) => preg_quote($connection->getTablePrefix().$table, '/'), $tables);
+        $names = array_map(fn (?string $table) => preg_quote($prefix.$table, '/'), $tables);
 
         return '.('.implode('|', $names).').';
     }
