@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"reflect"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,9 @@ const (
 	// unknownStatement makes the server follow a request by its timer.
 	unknownStatement = `{"sql":""}`
 )
+
+// write matches the statements that a page must not repeat unless Tidewire has allowed that.
+var write = regexp.MustCompile(`(?is)^(\s|/\*.*?\*/|--[^\n]*)*(insert|update|delete|replace|merge|call)\b`)
 
 // anyValue is a parameter that the server matches with every value.
 var anyValue = struct{}{}
@@ -59,16 +63,20 @@ type recording struct {
 	statements   map[string]bool // by their JSON; nil once it is closed
 	bytes        int
 	hasStatement bool
+	texts        []string // of the statements
 }
 
 // recorded is what a request has run.
 type recorded struct {
 	began        time.Time
 	statements   []string
+	texts        []string
 	hasStrayRead bool
 	// mayHaveWritten means that the request passes no context at all, and overlapped a stray write.
 	mayHaveWritten bool
 }
+
+func (r recorded) hasWrite() bool { return slices.ContainsFunc(r.texts, write.MatchString) }
 
 func newRecording() *recording {
 	return &recording{
@@ -92,6 +100,7 @@ func (r *recording) add(sql string, args []any) {
 		r.statements[unknownStatement] = true
 	default:
 		r.statements[string(encoded)] = true
+		r.texts = append(r.texts, sql)
 		r.bytes += len(encoded) + len(",")
 	}
 }
@@ -109,6 +118,7 @@ func (r *recording) close() recorded {
 	defer r.mu.Unlock()
 	run := recorded{
 		began: r.began, statements: slices.Collect(maps.Keys(r.statements)),
+		texts:          r.texts,
 		hasStrayRead:   strays.reads.Load() != r.strayReads,
 		mayHaveWritten: !r.hasStatement && strays.writes.Load() != r.strayWrites,
 	}
@@ -116,6 +126,7 @@ func (r *recording) close() recorded {
 		run.statements = append(run.statements, unknownStatement)
 	}
 	r.statements = nil
+	r.texts = nil
 	return run
 }
 

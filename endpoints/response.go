@@ -143,7 +143,11 @@ func (w *response) finish() {
 		p = readPage(w.body.Bytes(), w.Header())
 	}
 	if w.recording.hasSeen() && (p != nil || w.live != "") {
-		ticket := w.handler.client.ticket(w.recording.close(), routeOf(w.request), p != nil)
+		run := w.recording.close()
+		ticket := w.handler.client.ticket(run, routeOf(w.request), p != nil)
+		if ticket == noTicket && w.live == "" && run.hasWrite() { // Nobody has judged that write.
+			ticket = pausedTicket
+		}
 		w.Header().Set(ticketHeader, ticket)
 		if p != nil {
 			w.replaceBody(p.withTicket(ticket, w.handler.opts.PublicURL))

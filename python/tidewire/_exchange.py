@@ -3,11 +3,12 @@
 from collections.abc import Iterable, MutableMapping
 from dataclasses import dataclass
 
-from ._client import SCRIPT_SECONDS, Client
+from ._client import NO_TICKET, SCRIPT_SECONDS, Client
 from ._page import find_page
 from ._recording import Recording
 
 SCRIPT_PATH = "/_tidewire.js"
+PAUSED = "paused"
 
 
 @dataclass
@@ -95,6 +96,8 @@ class Exchange:
         if not self.recording.statements or not (page or self.is_live):
             return
         ticket = self._client.ticket(self.recording, route, is_page=page is not None)
+        if ticket == NO_TICKET and not self.is_live and self.recording.has_write:
+            ticket = PAUSED  # Nobody has judged that write, which polling would repeat.
         reply.headers["Tidewire-Ticket"] = ticket
         if page:
             policy = reply.headers.get("content-security-policy", "")

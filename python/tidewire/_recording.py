@@ -19,6 +19,7 @@ UNKNOWN_STATEMENT = '{"sql":""}'
 UNKNOWN_VALUE: dict[str, str] = {}
 
 _PLACEHOLDER = re.compile(r"%%|%(?:\(([^)]+)\))?[sbt]")
+_WRITE = re.compile(r"(?:\s|/\*[^*]*\*/)*(?:insert|update|delete|replace|merge|call)\b", re.I)
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
@@ -29,6 +30,7 @@ class Recording:
         self.began = time.monotonic()
         self.statements: dict[str, None] = {}  # A dictionary keeps their order.
         self.mysql_database = ""
+        self.has_write = False  # Whether any statement is plainly a write.
         self._bytes = 0
 
     def add(self, sql: object, params: Any, style: str) -> None:
@@ -42,6 +44,7 @@ class Recording:
         except (LookupError, TypeError, ValueError):
             text = UNKNOWN_STATEMENT  # If the statement is wrong, the driver says why.
         if text not in self.statements:
+            self.has_write |= isinstance(sql, str) and bool(_WRITE.match(sql))
             self._bytes += len(text) + len(",")
             self.statements[text if self._bytes <= MAX_BYTES else UNKNOWN_STATEMENT] = None
 

@@ -69,5 +69,7 @@ func outlivesTheServer(t *testing.T, s *site) {
 	script := s.script(t)
 	s.gateway.stop()
 	servesWithoutTickets(t, s)
+	equal(t, "the ticket of a page that writes", s.once(t, "/page/count?v=9").ticket(), "paused")
+	equal(t, "the ticket of a refresh that writes", s.once(t, "/page/seen?v=9", refresh).ticket(), "none")
 	equal(t, "the script is kept", s.once(t, "/_tidewire.js").body == script.body, true)
 }

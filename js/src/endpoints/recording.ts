@@ -30,6 +30,9 @@ export const ANY_VALUE = Object.freeze({})
 /** The server cannot parse this statement, and so lets the ticket expire soon. */
 const UNKNOWN = '{"sql":"","params":[]}'
 
+/** A page must not repeat such a statement, unless the server has allowed that. */
+const WRITE = /^(?:\s|\/\*[^*]*\*\/)*(?:insert|update|delete|replace|merge|call)\b/i
+
 const encoder = new TextEncoder()
 
 /** Notes only whether a request that has asked for no ticket has run any statement. */
@@ -54,6 +57,8 @@ export class Witness implements Recorder {
  */
 export class Recording implements Recorder {
   readonly isLive = true
+  /** Whether any statement is plainly a write. */
+  hasWrite = false
   /** Whether any statement has run. */
   hasSeen = false
   readonly #beganAt = performance.now()
@@ -113,6 +118,7 @@ export class Recording implements Recorder {
   }
 
   #store([sql, values, database]: Statement): void {
+    this.hasWrite ||= typeof sql === 'string' && WRITE.test(sql)
     if (database) this.#databases.add(database)
     const params = values ?? []
     const isReadable = typeof sql === 'string' && Array.isArray(params)

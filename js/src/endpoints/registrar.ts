@@ -4,7 +4,7 @@ import { type Context, renderOf, warnOnce } from './context.js'
 import { type Recorded, Recording, Witness } from './recording.js'
 
 /** This ticket makes the page ask again after a while. */
-const NO_TICKET = 'none'
+export const NO_TICKET = 'none'
 const PAUSE_MS = 5000
 const MAX_ROUTE = 300
 

@@ -1,10 +1,12 @@
 import { HOLD_MS, isEventStream, markLive, markPlain, type ResponseHeaders, STREAM } from './headers.js'
 import { isRedirect, mayBePage, type Pages, REFRESH } from './pages.js'
 import type { Recording, Witness } from './recording.js'
-import { getsTicket, type Registrar } from './registrar.js'
+import { getsTicket, NO_TICKET, type Registrar } from './registrar.js'
 
 /** Compression takes its time, which must not make a page count as a stream. */
 const ENCODED_HOLD_MS = 1000
+/** This ticket keeps a page from making any request. */
+const PAUSED = 'paused'
 
 /** What the wrappers of one `liveEndpoints` share. */
 export interface Adapter {
@@ -65,7 +67,9 @@ export class Treatment {
       this.pass(status, headers)
       return undefined
     }
-    const ticket = await registrar.ticketOfResponse(recorder, status, { route, isPage: Boolean(page) })
+    const issued = await registrar.ticketOfResponse(recorder, status, { route, isPage: Boolean(page) })
+    const hasUnjudgedWrite = issued === NO_TICKET && this.#live === undefined && recorder.hasWrite
+    const ticket = hasUnjudgedWrite ? PAUSED : issued
     if (this.#live === undefined) markPlain(headers)
     else markLive(headers, ticket)
     if (!page || !ticket) return undefined
