@@ -27,7 +27,7 @@ func tryEveryRole(t *testing.T) {
 	// The first match counts.
 	allowed := []struct{ route, keys string }{
 		{`^OPTIONS |^GET /(healthz|readyz|metrics|ws|v1/(page\.js|socket|hocuspocus|yjs/x))$`, everyone}, // sockets fail before authentication
-		{`^POST /v1/connections(/receive|/send)?$`, everyone},                                   // the HTTP transports of clients, like the sockets
+		{`^POST /v1/connections(/receive|/send)?$`, everyone},                                            // the HTTP transports of clients, like the sockets
 		{`^POST /v1/mutations/x/as$`, "default backend admin"},
 		{`^POST /v1/(mutations|console/session)`, ""},
 		{`^GET /v1/(key|stats|cluster|channels/x|channels/x/acks)$`, "default backend view read admin"},

@@ -67,6 +67,9 @@ class Middleware
         } elseif ($page || ($isRead && $isLive) || ($isAccepted && $isInBody)) {
             $ticket = Tickets::of($trace, $this->routeOf($request), isPage: $page !== null);
         }
+        if ($page && ! $isLive && $ticket === 'none' && $trace->hasWrite) {
+            $ticket = 'paused'; // Nobody has judged that write, which polling would repeat.
+        }
         if ($isInBody) {
             $this->setContent($response, str_replace($trace->placeholder, $ticket, $response->getContent()));
         } elseif ($page) {

@@ -11,8 +11,10 @@ class Trace
     private const MAX_BYTES = 900_000;
     private const MAX_PARAM_BYTES = 1000;
     private const UNKNOWN = '{"sql":""}'; // Tidewire cannot parse it, so the ticket expires soon.
+    private const WRITE = '~^(\s|/\*[^*]*\*/)*(insert|update|delete|replace|merge|call)\b~i';
 
     public string $placeholder;
+    public bool $hasWrite = false; // Whether any statement is plainly a write.
     public array $afterwards = []; // The keys are the ids of users, so that each is checked once.
     public ?string $database = null; // It is set only on MySQL.
     private int $began;
@@ -37,6 +39,7 @@ class Trace
         if ($this->isSkipped || $this->bytes > self::MAX_BYTES || $this->isOfStore($query)) {
             return;
         }
+        $this->hasWrite = $this->hasWrite || preg_match(self::WRITE, $query->sql);
         $bindings = array_values($query->connection->prepareBindings($query->bindings));
         $params = array_map([$this, 'param'], $bindings);
         $json = json_encode(['sql' => $query->sql, 'params' => $params]) ?: self::UNKNOWN;

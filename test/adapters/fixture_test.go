@@ -100,6 +100,12 @@ func (s *site) createTables() {
 		CREATE TABLE marks (id integer PRIMARY KEY, n integer);
 		INSERT INTO members VALUES (1, 'a'), (2, 'b');
 		INSERT INTO marks VALUES (1, 0)`)
+	if s.db.Kind == app.Postgres {
+		// Otherwise every update signals all tickets until the node has loaded the old rows.
+		for _, table := range []string{"tasks", "members", "marks"} {
+			s.db.Exec("ALTER TABLE " + table + " REPLICA IDENTITY FULL")
+		}
+	}
 	var rows []string
 	for n := 1; n <= teams; n++ {
 		rows = append(rows, fmt.Sprintf("(%d, %[1]d, '%s', 'a%[1]d')", n, tokenOf(n)))
