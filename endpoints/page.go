@@ -62,7 +62,7 @@ func readPage(body []byte, header http.Header) *page {
 
 // withTicket returns the body with the script and a ticket, in its own content encoding.
 func (p *page) withTicket(ticket, publicURL string) []byte {
-	script := fmt.Appendf(nil, `<script src="%s" defer%s></script>`, scriptPath, p.nonce)
+	script := fmt.Appendf(nil, `<script src="%s"%s></script>`, scriptPath, p.nonce)
 	meta := fmt.Appendf(nil, `<meta name="tidewire" content="%s" data-url="%s">`, ticket, html.EscapeString(publicURL))
 	marked := slices.Concat(p.html[:p.start], script, p.html[p.start:p.end], meta, p.html[p.end:])
 	if !p.isGzipped {

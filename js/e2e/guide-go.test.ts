@@ -31,7 +31,7 @@ it("three changed lines show two users each other's tasks, and keep what one of 
   const [diff = ''] = blocks('diff')
   expect(diff.match(/^\+\t/gm)).toHaveLength(3)
   app.apply(diff)
-  shell('go build -o tasks .')
+  shell('go mod tidy && go build -o tasks .')
   const url = `http://${env.ADDR}/teams/1`
   await app.start(`sh -c 'export $(grep ^TIDEWIRE_KEY= .env | xargs); exec ./tasks'`, url, env)
 

@@ -15,12 +15,18 @@ let page: Page
 beforeAll(async () => {
   browser = await launch()
   page = await browser.newPage()
+  // How long a message stays depends on the clock, which the tests set themselves.
+  await page.evaluate('window.now = 0; performance.now = () => now')
   await page.addScriptTag({ content: await bundle('merge.ts'), type: 'module' })
   await page.waitForFunction('window.load')
 })
 afterAll(() => browser?.close())
 
-const open = (html: string) => page.evaluate((one) => load(one), html)
+/** Loads a page, whose first merge then comes after so much time. */
+async function open(html: string, ageMs = 10_000): Promise<void> {
+  await page.evaluate((one) => load(one), html)
+  await page.evaluate(`now += ${ageMs}`)
+}
 const merge = (html: string) => page.evaluate((one) => refresh(one), html)
 const markup = () => page.evaluate(() => document.body.innerHTML)
 const run = (script: string) => page.evaluate(`void (${script})`.replaceAll('$(', 'document.querySelector('))
@@ -41,6 +47,7 @@ describe("the user's input", () => {
             const idsIn = (selector: string) =>
               [...document.querySelectorAll(selector)].map((row) => Number(row.textContent.at(-1)))
             load(first)
+            Object(window).now += 10_000
             document.querySelectorAll('input')[idsIn('.row').indexOf(2)]?.click()
             refresh(second)
             const ticked = idsIn('.row:has(:checked)')
@@ -83,6 +90,19 @@ describe("the user's input", () => {
     await page.click('h1')
     await merge(form(2))
     expect([await page.innerText('h1'), await values()]).toEqual(['v2', expected])
+  })
+
+  it('a form says that it holds a new value, unless its field saves itself', async () => {
+    for (const [attribute, shown] of [
+      ['', 'mine'],
+      ['data-tidewire-no-pause', 'new'],
+    ]) {
+      const field = (value: string) => `<form><input ${attribute} value=${value}></form>`
+      await open(field('old'))
+      await page.fill('input', 'mine')
+      await merge(field('mine'))
+      expect([await merge(field('new')), await page.inputValue('input')]).toEqual([!attribute, shown])
+    }
   })
 
   it('a form keeps its version while an editor shows the text of a hidden field', async () => {
@@ -197,6 +217,13 @@ it.each([
     '<form id="a"><input name="children" value="2"></form>',
   ],
   [
+    'any message that vanishes right after the load',
+    '<div class="card"><p>Saved</p></div><div class="card">1</div>',
+    '0',
+    '<div class="card">1</div>',
+    '<div class="card"><p>Saved</p></div><div class="card">1</div>',
+  ],
+  [
     'what a custom element has drawn before the copy',
     '<x-search a="1"><input></x-search>',
     '0',
@@ -204,7 +231,7 @@ it.each([
     '<x-search a="2"><input></x-search>',
   ],
 ])("a merge keeps the work of the page's scripts: %s", async (_, first, script, second, expected) => {
-  await open(first)
+  await open(first, 1000)
   await run(script)
   await merge(second)
   expect(await markup()).toBe(expected)
@@ -243,6 +270,7 @@ it('an untouched page equals each of a series of random versions', async () => {
   const versions = Array.from({ length: 1500 }, () => tree(3))
   const wrong = await page.evaluate((all) => {
     load('')
+    refresh('')
     const bare = (body: Element) => body.innerHTML.replaceAll(' class=""', '')
     for (const [index, html] of all.entries()) {
       refresh(html)

@@ -19,6 +19,19 @@ let sql: postgres.Sql
 
 const item = (title: string) => `<li>${title} <button hx-get="/hello" hx-swap="outerHTML">Greet</button></li>`
 
+/** Markup that an inline script changes. */
+const drawn = (count: number) => `
+  <div id="chart"><canvas></canvas><select><option>${count}</option></select><i>loading</i></div>
+  <script>
+    const [canvas, select, note] = document.querySelector('#chart').children
+    canvas.width = 40
+    canvas.className = 'drawn'
+    const picker = document.createElement('span')
+    select.replaceWith(picker)
+    picker.append(select)
+    note.remove()
+  </script><p id="count">${count}</p>`
+
 beforeAll(async () => {
   browser = await launch()
   site = await startSite()
@@ -46,6 +59,7 @@ beforeAll(async () => {
     if (kind === 'strict') res.set('Content-Security-Policy', policy)
     res.send(`<!doctype html><html><head><title>${titles.length} tasks</title>
       ${kind.startsWith('htmx') ? `<script src="/${kind}.js"></script>` : ''}</head><body>
+      ${kind === 'drawn' ? drawn(titles.length) : ''}
       <ul>${titles.map(item).join('')}</ul><input aria-label="Note">
       <a hx-boost="true" href="/${kind}/${Number(team) + 1}">Next</a>
       <button hx-post="/add/${team}" hx-target="ul" hx-swap="beforeend">Add</button></body></html>`)
@@ -110,6 +124,15 @@ it.each([
   await tab.goBack()
   await shows(tab, 'a', 'own', 'b', 'd')
   expect(tab.problems).toEqual([])
+})
+
+it('the first merge keeps the work of inline scripts', async () => {
+  await add(15, 'a')
+  const tab = await open('/drawn/15')
+  await add(15, 'b')
+  await expect.poll(() => tab.innerText('#count')).toBe('2')
+  const chart = '<canvas width="40" class="drawn"></canvas><span><select><option>2</option></select></span>'
+  expect([await tab.innerHTML('#chart'), tab.problems]).toEqual([chart, []])
 })
 
 it('a lost page reloads, unless its user has typed', async () => {

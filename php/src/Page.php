@@ -70,7 +70,7 @@ class Page
         $source = self::escape($request->getBaseUrl().Script::PATH);
         $url = self::escape(config('tidewire.public_url') ?: config('tidewire.url'));
         $html = substr_replace($this->html, "<meta name=\"tidewire\" content=\"$ticket\" data-url=\"$url\">", $this->end, 0);
-        $html = substr_replace($html, "<script src=\"$source\" defer{$this->nonce()}></script>", $this->start, 0);
+        $html = substr_replace($html, "<script src=\"$source\"{$this->nonce()}></script>", $this->start, 0);
 
         return $this->response->headers->get('Content-Encoding') === 'gzip' ? gzencode($html) : $html;
     }

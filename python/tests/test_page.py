@@ -3,7 +3,7 @@ import unittest
 
 from tidewire._page import MAX_PAGE_BYTES, find_page
 
-SCRIPT = '<script src="/s" defer></script>'
+SCRIPT = '<script src="/s"></script>'
 META = '<meta name="tidewire" content="t" data-url="/">'
 
 
@@ -43,7 +43,7 @@ class PageTest(unittest.TestCase):
             ("script-src 'nonce-\"><'", ""),
         ]:
             with self.subTest(policy):
-                self.assertIn(f" defer{attribute}>", tagged(b"<head></head>", "", policy).decode())
+                self.assertIn(f'"/s"{attribute}>', tagged(b"<head></head>", "", policy).decode())
 
     def test_a_compressed_page_has_a_random_length(self):
         body = gzip.compress(b"<head></head>")

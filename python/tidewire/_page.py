@@ -29,7 +29,7 @@ class Page:
 
     def with_tags(self, script_url: str, policy: str, ticket: str, public_url: str) -> bytes:
         """Returns the body with the tags, compressed as it was before."""
-        script = f'<script src="{html.escape(script_url)}" defer{_nonce_of(policy)}></script>'
+        script = f'<script src="{html.escape(script_url)}"{_nonce_of(policy)}></script>'
         meta = f'<meta name="tidewire" content="{ticket}" data-url="{html.escape(public_url)}">'
         head = _ascii(script) + self.markup[self.start : self.end] + _ascii(meta)
         body = self.markup[: self.start] + head + self.markup[self.end :]

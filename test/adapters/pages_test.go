@@ -31,7 +31,7 @@ func pageOf(titles string) string {
 }
 
 var (
-	scriptTag = regexp.MustCompile(`<head><script src="/_tidewire\.js" defer(?: nonce="([^"]*)")?></script>`)
+	scriptTag = regexp.MustCompile(`<head><script src="/_tidewire\.js"(?: nonce="([^"]*)")?></script>`)
 	metaTag   = regexp.MustCompile(`<meta name="tidewire" content="([^"]*)" data-url="([^"]*)"></head>`)
 )
 

@@ -170,6 +170,8 @@ func wholeID(table row.Name, columns analysis.Columns) pathID {
 func (d *draft) whyWhole(w analysis.Watch) finding.Finding {
 	table := w.Path[0].Table
 	switch {
+	case w.HasWrongCount:
+		return wrongCountFinding(table)
 	case w.Unindexed != nil && d.schema.table(w.Unindexed.Table) != nil:
 		return unindexedFinding(table, d.schema.byName[w.Unindexed.Table], w.Unindexed.In)
 	case w.IsTooFar:

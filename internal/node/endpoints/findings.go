@@ -42,6 +42,13 @@ func longListFinding(table row.Name) finding.Finding {
 		"Return fewer rows at a time, or also select them by one value such as team_id = $1.")
 }
 
+func wrongCountFinding(table row.Name) finding.Finding {
+	return finding.Warn(codeWhole, table.String(),
+		fmt.Sprintf("An endpoint reads %s with more or fewer values than placeholders, "+
+			"so every change of it causes refetches.", table),
+		"Pass the statement exactly one value for each placeholder.")
+}
+
 func longPathFinding(table row.Name) finding.Finding {
 	return finding.Warn(codeWhole, table.String(),
 		fmt.Sprintf("An endpoint reaches %s by a path of more than %d joins, "+

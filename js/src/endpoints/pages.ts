@@ -62,7 +62,7 @@ export class Pages {
     const end = html.search(/<\/head>/i)
     if (!head || !encode || end < head.index) return undefined
     const start = head.index + head[0].length
-    const script = `<script src="${SCRIPT_PATH}" defer${nonceOf(headers)}></script>`
+    const script = `<script src="${SCRIPT_PATH}"${nonceOf(headers)}></script>`
     const url = this.#publicUrl.replace(/[^ -~]|[&"<]/gu, (character) => `&#${character.codePointAt(0)};`)
     return {
       withTicket(ticket) {

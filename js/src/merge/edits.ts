@@ -38,7 +38,8 @@ export function acceptValues(edited: readonly Element[]): void {
 }
 
 function note({ target, type }: Event): void {
-  if (!(target instanceof Element)) return
+  // A field that saves itself has this attribute.
+  if (!(target instanceof Element) || target.closest('[data-tidewire-no-pause]')) return
   const scope = (target as Partial<HTMLInputElement>).form ?? target.closest('form') ?? target.closest(CONTROL)
   // An input that nothing has announced, as from autofill, has already changed its field.
   if (scope && !before.has(scope)) before.set(scope, valuesOf(scope, type === 'input' ? target : undefined))

@@ -4,6 +4,7 @@
 // HTML is compared with that copy, and only the differences are made on the twins. For example, a
 // menu that a script has opened stays open, because the server has not changed its class.
 import { acceptValues, editedScopes, watchEdits } from './edits.js'
+import { undo } from './loading.js'
 import { childrenOf, FLASH, matchChildren, strandsTick } from './match.js'
 import {
   childHolding,
@@ -12,6 +13,7 @@ import {
   dropScripts,
   isItem,
   markupOf,
+  mayBeMessage,
   namesakeIn,
   newValueOf,
   place,
@@ -24,6 +26,10 @@ import {
 const KEPT = '[data-tidewire-keep],[data-turbo-permanent]'
 /** Only the first response has a flash message, which stays for this long. */
 export const FLASH_MS = 20_000
+/**
+ * The write before a redirect signals the next page, whose first merge then comes within this time.
+ */
+const EARLY_MS = 3000
 
 /** Options of {@link Merge.apply}. */
 export interface MergeOptions {
@@ -48,18 +54,37 @@ export class Merge {
 
   readonly #twins = new WeakMap<Node, ChildNode>()
   readonly #createdAt = performance.now()
+  readonly #vanishedEarly = new WeakSet<Node>()
   #copy: Element
   #isFirst = true
   /** These are set for one call of `apply`. */
   #edited: Element[] = []
   #isLearning = false
 
-  /** Copies an element as it is. That should be before the page's scripts change it. */
-  constructor(live: Element) {
+  /** Copies an element as it is, but for the changes that scripts are known to have made. */
+  constructor(live: Element, changes: readonly MutationRecord[] = []) {
     watchEdits()
     // In a document of its own, the copy loads no images and runs no custom elements.
-    this.#copy = document.implementation.createHTMLDocument().importNode(live, true)
-    this.#link(this.#copy, live)
+    const inert = document.implementation.createHTMLDocument()
+    const copies = new Map<Node, Node>()
+    const copyOf = (node: Node): Node => {
+      const known = copies.get(node)
+      if (known) return known
+      const copy = inert.importNode(node)
+      copies.set(node, copy)
+      this.#twins.set(copy, node as ChildNode)
+      for (const child of node.childNodes) if (!copies.has(child)) copy.appendChild(copyOf(child))
+      return copy
+    }
+    this.#copy = copyOf(live) as Element
+    // A template's content is no child, and the document cannot be copied.
+    for (const template of live.querySelectorAll('template')) {
+      Object(copyOf(template)).content.append(inert.importNode(template.content, true))
+    }
+    undo(
+      changes.filter(({ target }) => target !== document),
+      copyOf,
+    )
     dropScripts(this.#copy)
     this.text = textOf(this.#copy)
   }
@@ -111,7 +136,7 @@ export class Merge {
     const isTicked = old instanceof Element && strandsTick(old, next as Element, this.#editedIn(old))
     if (isTicked || this.#outdatesEditor(old, next) || this.#edited.includes(live as Element)) {
       // A new token against forgery is nothing that the user waits for.
-      this.isHolding ||= textOf(old) !== textOf(next)
+      this.isHolding ||= markupOf(old) !== markupOf(next)
       return old
     }
     this.#twins.set(next, live)
@@ -228,6 +253,8 @@ export class Merge {
       this.isHolding = true
       return false
     }
+    const isEarly = this.#isFirst && performance.now() < this.#createdAt + EARLY_MS
+    if (isEarly && mayBeMessage(old)) this.#vanishedEarly.add(old)
     if (this.#isFlash(old)) return false
     if (this.#isLearning && old instanceof Element && !isItem(old) && !old.closest(FLASH)) return true
     if (!twin.isConnected) removeCopies(strangers, old)
@@ -238,6 +265,7 @@ export class Merge {
   /** Reports whether a node is, or only wraps, a flash message that is still to be shown. */
   #isFlash(old: Node): boolean {
     if (!(old instanceof Element) || performance.now() >= this.#createdAt + FLASH_MS) return false
+    if (this.#vanishedEarly.has(old)) return true
     const inner = old.querySelector(FLASH)
     return Boolean(old.closest(FLASH) || (inner && textOf(inner) && textOf(inner) === textOf(old)))
   }

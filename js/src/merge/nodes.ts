@@ -100,3 +100,9 @@ export function namesakeIn(parent: Element, node: Node): Element | undefined {
   const found = node instanceof Element ? document.getElementById(node.getAttribute('id') ?? '') : null
   return found?.parentNode === parent ? found : undefined
 }
+
+/** Reports whether a node has a text, and is neither a row nor leads to a record. */
+export function mayBeMessage(node: Node): boolean {
+  const leadsOn = node instanceof Element && node.querySelector('a[href]:not([href^="#"]),form,input')
+  return node instanceof Element && !isRow(node) && !node.matches('a,option') && !leadsOn && textOf(node) !== ''
+}

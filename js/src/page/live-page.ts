@@ -23,7 +23,9 @@ export class LivePage implements Subject {
 
   readonly #refresher: Refresher
   readonly #follower: Follower
-  readonly #merge = new Merge(document.body)
+  readonly #merge: Merge
+  /** Whether the merge's copy is known to be the server's HTML. */
+  readonly #isExact: boolean
   readonly #loadedAddress = addressOf(location.href)
   readonly #flashTimer = createTimer()
   /** The address for which the page has, or has asked for, its ticket. */
@@ -35,7 +37,10 @@ export class LivePage implements Subject {
   #submittedUntil = 0
   #state: RefreshState | 'ended' | undefined
 
-  constructor(refresher: Refresher, ticket: string) {
+  /** `exact` is a merge whose copy lacks the work of the page's scripts. */
+  constructor(refresher: Refresher, ticket: string, exact: Merge | undefined) {
+    this.#merge = exact ?? new Merge(document.body)
+    this.#isExact = exact !== undefined
     this.#refresher = refresher
     this.#follower = new Follower(refresher, this, {})
     this.#follower.show()
@@ -122,7 +127,7 @@ export class LivePage implements Subject {
     } else {
       const before = this.#merge.text
       this.#latest = page
-      this.#show(reason === 'check')
+      this.#show(reason === 'check' && !this.#isExact)
       this.#follow(get('Tidewire-Ticket'), after, before)
     }
   }

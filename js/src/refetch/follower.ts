@@ -230,7 +230,8 @@ export class Follower {
   /** Adjusts the trust to what a refetch has found. */
   #judge({ reason, cause }: Due, outcome: Outcome): void {
     if (this.#page.signals.namesCauses) {
-      const result = { true: ' (changed)', false: ' (unchanged)', undefined: '' }[`${hasChanged(outcome)}` as const]
+      const comparison = { true: ' (changed)', false: ' (unchanged)', undefined: '' }[`${hasChanged(outcome)}` as const]
+      const result = outcome.tickets.length ? comparison : ' (no ticket)'
       console.info(`tidewire: refetched ${this.subject.name} for ${cause ?? `a ${reason}`}${result}`)
     }
     // A signal that has come during a check explains a change.
@@ -239,7 +240,12 @@ export class Follower {
     this.#misses = isMiss ? this.#misses + 1 : 0
     this.#trustMs = isMiss ? POLL_MS : Math.min(MAX_TRUST_MS, 2 * this.#trustMs)
     if (this.#misses !== MISSES_TO_DISTRUST) return
-    inDevelopment(() => explain(this.subject, 'it has changed without a signal; is each pool traced?'))
+    inDevelopment(() =>
+      explain(
+        this.subject,
+        "it has changed without a signal; see its route in Tidewire's console, and trace each pool",
+      ),
+    )
   }
 
   #follow(coverage: Coverage | undefined, tickets: readonly Ticket[]): void {

@@ -30,7 +30,7 @@ module Tidewire
     # Returns the body with both tags, compressed if it was.
     def with(ticket, script_path, public_url)
       before, head, after = @parts
-      script = %(<script src="#{ERB::Util.html_escape(script_path)}" defer#{nonce_attribute}></script>)
+      script = %(<script src="#{ERB::Util.html_escape(script_path)}"#{nonce_attribute}></script>)
       meta = %(<meta name="tidewire" content="#{ticket}" data-url="#{ERB::Util.html_escape(public_url)}">)
       html = [before, script.b, head, meta.b, after].join
       @headers['content-encoding'] == 'gzip' ? Zlib.gzip(html) : html

@@ -25,6 +25,8 @@ type Watch struct {
 	// IsTooFar means that its key would need more than [MaxJoins], and HasLongList that its key has
 	// too many values.
 	IsTooFar, HasLongList bool
+	// HasWrongCount means that the statement has got too many or too few parameters.
+	HasWrongCount bool
 	// SkipsInserts means that a new row cannot affect the result by itself.
 	SkipsInserts bool
 }
@@ -46,6 +48,7 @@ func (p *Plan) Bind(params []any) (watches []Watch, steps int) {
 	b := &binder{Plan: p, given: p.trusted(params)}
 	for _, k := range p.keys {
 		if w := b.bindKey(k); len(w.Hashes) > 0 {
+			w.HasWrongCount = p.params != len(params)
 			watches = append(watches, w)
 		}
 	}
