@@ -11,6 +11,7 @@ class Trace
     private const MAX_BYTES = 900_000;
     private const MAX_PARAM_BYTES = 1000;
     private const UNKNOWN = '{"sql":""}'; // Tidewire cannot parse it, so the ticket expires soon.
+    private const UNKNOWN_WRITE = '{"sql":"CALL"}'; // It also pauses a page.
     private const WRITE = '~^(\s|/\*[^*]*\*/)*(insert|update|delete|replace|merge|call)\b~i';
 
     public string $placeholder;
@@ -39,7 +40,8 @@ class Trace
         if ($this->isSkipped || $this->bytes > self::MAX_BYTES || $this->isOfStore($query)) {
             return;
         }
-        $this->hasWrite = $this->hasWrite || preg_match(self::WRITE, $query->sql);
+        $isWrite = preg_match(self::WRITE, $query->sql) === 1;
+        $this->hasWrite = $this->hasWrite || $isWrite;
         $bindings = array_values($query->connection->prepareBindings($query->bindings));
         $params = array_map([$this, 'param'], $bindings);
         $json = json_encode(['sql' => $query->sql, 'params' => $params]) ?: self::UNKNOWN;
@@ -49,7 +51,7 @@ class Trace
         // Tidewire follows one database, whose tables may have the same names as another's.
         $isElsewhere = $query->connection->getDatabaseName() !== app('db')->getDatabaseName();
         if ($isElsewhere || $this->bytes > self::MAX_BYTES) {
-            $json = self::UNKNOWN;
+            $json = $isWrite ? self::UNKNOWN_WRITE : self::UNKNOWN;
         } elseif ($query->connection instanceof MySqlConnection) {
             $this->database = $query->connection->getDatabaseName();
         }

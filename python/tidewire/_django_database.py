@@ -58,7 +58,7 @@ class _Recorder:
                 recording.mysql_database = self._mysql_database
                 recording.add(sql, ... if many else params, self._style)
             else:
-                recording.add_unknown()
+                recording.add_unknown(sql)
         return execute(sql, params, many, context)
 
     def _is_of_store(self, sql: object) -> bool:

@@ -15,6 +15,8 @@ MAX_TEXT = 1000
 MAX_CACHED_SQL = 10_000
 # Tidewire cannot parse this statement, and so follows the request by a timer.
 UNKNOWN_STATEMENT = '{"sql":""}'
+# This does the same, and also pauses a page.
+UNKNOWN_WRITE = '{"sql":"CALL"}'
 # Tidewire matches this parameter with every value.
 UNKNOWN_VALUE: dict[str, str] = {}
 
@@ -48,9 +50,11 @@ class Recording:
             self._bytes += len(text) + len(",")
             self.statements[text if self._bytes <= MAX_BYTES else UNKNOWN_STATEMENT] = None
 
-    def add_unknown(self) -> None:
+    def add_unknown(self, sql: object) -> None:
         """Adds a statement that Tidewire cannot follow, such as one of another database."""
-        self.statements[UNKNOWN_STATEMENT] = None
+        is_write = isinstance(sql, str) and bool(_WRITE.match(sql))
+        self.has_write |= is_write
+        self.statements[UNKNOWN_WRITE if is_write else UNKNOWN_STATEMENT] = None
 
 
 current: ContextVar[Recording | None] = ContextVar("tidewire", default=None)

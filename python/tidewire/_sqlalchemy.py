@@ -34,7 +34,7 @@ def _record(
         return
     dialect = connection.dialect
     if dialect not in _traced:
-        recording.add_unknown()
+        recording.add_unknown(sql)
         return
     if dialect.name in ("mysql", "mariadb"):
         recording.mysql_database = connection.engine.url.database or ""

@@ -6,6 +6,8 @@ module Tidewire
     SCRIPT_PATH = '/_tidewire.js'
     # The script fetches its page again with this value of Tidewire-Live.
     REFRESH = 'page'
+    # This ticket keeps a page from making any request.
+    PAUSED = 'paused'
     REDIRECTS = [301, 302, 303, 307, 308].freeze
     # A CDN prefers these headers to Cache-Control.
     CDN_HEADERS = /cdn-cache-control\z|\Asurrogate-control\z/i
@@ -58,12 +60,18 @@ module Tidewire
         body = [drain(body)]
         page = Page.read(body.first, headers)
       end
-      headers['tidewire-ticket'] = @client.ticket(recording, path, page:) if page || live
+      headers['tidewire-ticket'] = ticket(recording, path, page:, live:) if page || live
       if page
         body = [page.with(headers['tidewire-ticket'], root + SCRIPT_PATH, @public_url)]
         headers['content-length'] = body.first.bytesize.to_s
       end
       [status, headers, body]
+    end
+
+    # Without an answer, nobody has judged a page's write, which polling would repeat.
+    def ticket(recording, path, page:, live:)
+      issued = @client.ticket(recording, path, page:)
+      issued == Client::NO_TICKET && !live && recording.write? ? PAUSED : issued
     end
 
     # Removes the headers that would keep a page from getting its tags.

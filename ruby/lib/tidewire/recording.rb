@@ -11,12 +11,13 @@ module Tidewire
     MAX_TEXT_BYTES = 1000
     # The server cannot parse this statement, and so lets the ticket expire soon.
     UNKNOWN = '{"sql":""}'
+    # This stands for a write to another database. The server pauses a page that has made one.
+    UNKNOWN_WRITE = '{"sql":"CALL"}'
+    WRITE = %r{\A(\s|/\*[^*]*\*/)*(insert|update|delete|replace|merge|call)\b}i
     # The server matches this parameter with every value.
     ANY_VALUE = {}.freeze
     # Statements with these names neither read what a page shows nor perform an action.
     IGNORED = /\A(SCHEMA\z|TRANSACTION\z|Solid(Cache|Cable)::|ActiveRecord::SessionStore::Session (Create|Update))/
-    # The server pauses a page that enqueues a job, so it gets this statement from any database.
-    ENQUEUE = 'SolidQueue::Job Create'
 
     class << self
       def current = locals[:tidewire_recording]
@@ -51,10 +52,14 @@ module Tidewire
       @began_at = Tidewire.now
       @statements = Set.new
       @bytes = 0
+      @has_write = false
       @sources = Hash.new { |known, connection| known[connection] = source_of(connection) }.compare_by_identity
     end
 
     def empty? = @statements.empty?
+
+    # Reports whether any statement is plainly a write.
+    def write? = @has_write
 
     # Adds the payload of a notification. It never raises, since that would fail the statement.
     def add(payload)
@@ -62,7 +67,10 @@ module Tidewire
       return if IGNORED.match?(name)
 
       source = @sources[payload[:connection]]
-      store(payload) if source != :other || name == ENQUEUE
+      is_write = WRITE.match?(payload[:sql].b)
+      @has_write ||= is_write
+      store(payload) if source != :other
+      @statements << UNKNOWN_WRITE if source == :other && is_write
       # A replica has the same tables, but may still lack a change at its signal.
       @statements << UNKNOWN if source != :primary
     rescue StandardError
