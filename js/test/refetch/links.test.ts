@@ -29,9 +29,10 @@ describe('a URL', () => {
     ['https://live.example.com/', 'wss://live.example.com/v1/socket'],
     ['ws://localhost:8080/v1/socket', 'ws://localhost:8080/v1/socket'],
     ['https://example.com/tidewire?region=eu', 'wss://example.com/tidewire/v1/socket?region=eu'],
-    ['/', 'ws://localhost:3000/v1/socket'],
-    ['/v1/socket', 'ws://localhost:3000/v1/socket'],
+    ['/', 'wss://app.test/v1/socket'],
+    ['/v1/socket', 'wss://app.test/v1/socket'],
   ])('%s names the socket %s', (url, socket) => {
+    vi.spyOn(location, 'origin', 'get').mockReturnValue('https://app.test')
     expect(socketUrl(url)).toBe(socket)
   })
 
