@@ -29,7 +29,7 @@ export class Budget {
   }
 
   setRate(perMinute: number): void {
-    if (!(perMinute > 0)) throw new RangeError(`tidewire: requestsPerMinute must be above 0, but is ${perMinute}`)
+    if (!(perMinute > 0)) throw new RangeError(`tidewire: requestsPerMinute must be above 0, not ${perMinute}`)
     this.#perMinute = perMinute
   }
 

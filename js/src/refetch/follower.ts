@@ -230,8 +230,9 @@ export class Follower {
   /** Adjusts the trust to what a refetch has found. */
   #judge({ reason, cause }: Due, outcome: Outcome): void {
     if (this.#page.signals.namesCauses) {
-      const comparison = { true: ' (changed)', false: ' (unchanged)', undefined: '' }[`${hasChanged(outcome)}` as const]
-      const result = outcome.tickets.length ? comparison : ' (no ticket)'
+      let result = ''
+      if (outcome.data) result = hasChanged(outcome) ? ' (changed)' : ' (unchanged)'
+      if (!outcome.tickets.length) result = ' (no ticket)'
       console.info(`tidewire: refetched ${this.subject.name} for ${cause ?? `a ${reason}`}${result}`)
     }
     // A signal that has come during a check explains a change.

@@ -40,7 +40,7 @@ function ofUrl(url: string): Refresher {
 }
 
 function ofClient(client: Client): Refresher {
-  if (!client) throw new TypeError(`tidewire: the first argument is Tidewire's URL or a client, but it is ${client}`)
+  if (!client) throw new TypeError(`tidewire: pass Tidewire's URL or a client, not ${client}`)
   const refresher = byClient.get(client) ?? new Refresher((receiver) => linkThrough(client as LinkedClient, receiver))
   byClient.set(client, refresher)
   return refresher

@@ -58,7 +58,7 @@ describe('a URL', () => {
   })
 
   it('is named if it is missing', () => {
-    expect(() => wait(undefined as never)).toThrow("Tidewire's URL or a client, but it is undefined")
+    expect(() => wait(undefined as never)).toThrow("Tidewire's URL or a client, not undefined")
   })
 })
 
