@@ -8,7 +8,6 @@ import type { Recorder } from './recording.js'
 /** The parts of Prisma's client that are needed to extend it. */
 export interface PrismaClient {
   $extends(extension: object): object
-  $on?(...args: unknown[]): unknown
 }
 
 interface Operation {
@@ -35,7 +34,5 @@ export function keepApart(context: Context, prisma: PrismaClient): object {
   return prisma.$extends({
     name: 'tidewire',
     query: { $allModels: { findUnique: run, findUniqueOrThrow: run } },
-    // An extended client lacks this method, with which the application may record statements.
-    client: { $on: (...args: unknown[]) => prisma.$on?.(...args) },
   })
 }
