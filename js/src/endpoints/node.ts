@@ -160,13 +160,14 @@ class HeldResponse {
     }
     const page = await this.#treatment.complete(statusCode, kept, body, routeOf(this.#request))
 
+    // Next.js ignores `setHeader` for as long as the headers seem to have been sent.
+    Reflect.deleteProperty(response, 'headersSent')
+    Reflect.deleteProperty(response, 'writableEnded')
     // Node would have rejected a second response, which a handler may have begun meanwhile.
     response.statusCode = statusCode
     for (const name of Object.keys(response.getHeaders())) if (!headers.has(name)) response.removeHeader(name)
     for (const [name, value] of headers) response.setHeader(name, value ?? '')
     this.#state = 'passing'
-    Reflect.deleteProperty(response, 'headersSent')
-    Reflect.deleteProperty(response, 'writableEnded')
     end(page ?? body)
   }
 
