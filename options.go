@@ -254,7 +254,8 @@ type Limits struct {
 	// is rejected. Zero means 32 MiB.
 	MutationBytes int
 	// SignalsPerSecond bounds the refetches that this node causes through live endpoints, with an
-	// equal burst. Further signals wait. Zero means 100.
+	// equal burst. Further signals wait. Zero means 100, or a thirtieth of the waiting tickets if
+	// that is more.
 	SignalsPerSecond int
 }
 

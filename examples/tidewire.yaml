@@ -280,7 +280,7 @@ limits:
   row_guards: 50000
   document_bytes: 512MiB
   mutation_bytes: 32MiB
-  signals_per_second: 100
+  signals_per_second: 0 # 100, or a thirtieth of the waiting tickets
 
 timing:
   presence_grace: 10s

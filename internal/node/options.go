@@ -150,7 +150,6 @@ func (o Options) withDefaults() Options {
 		{&o.Limits.ResultBytes, 32 << 20},
 		{&o.Limits.TotalResultBytes, 256 << 20},
 		{&o.Limits.MutationBytes, 32 << 20},
-		{&o.Limits.SignalsPerSecond, 100},
 	} {
 		if *d.p <= 0 {
 			*d.p = d.v

@@ -18,7 +18,7 @@ type namedClient struct {
 
 func TestSignalsArePacedAndShared(t *testing.T) {
 	t.Parallel()
-	p := pacer{perSecond: 8}
+	p := pacer{limit: 8}
 	queue := func(name string, due state, count int) {
 		client := &namedClient{name: name}
 		for range count {

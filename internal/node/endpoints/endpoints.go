@@ -46,9 +46,10 @@ type Config struct {
 	Engine *live.Engine
 	// Backend verifies the backend keys. Other nodes can read this node's tickets if it is a
 	// [KeyLister].
-	Backend          auth.Verifier
-	Problems         *rest.Problems
-	Logger           *slog.Logger
+	Backend  auth.Verifier
+	Problems *rest.Problems
+	Logger   *slog.Logger
+	// SignalsPerSecond is a fixed limit. Zero lets the rate follow the number of subscriptions.
 	SignalsPerSecond int
 	// WaitingBytes bounds the memory of all subscriptions.
 	WaitingBytes int

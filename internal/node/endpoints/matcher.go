@@ -41,7 +41,7 @@ func newMatcher(s *Service) *matcher {
 	return &matcher{
 		Service: s,
 		index:   index{byID: map[pathID]*path{}, byTable: map[row.Name][]*path{}},
-		pacer:   pacer{perSecond: float64(s.SignalsPerSecond)},
+		pacer:   pacer{limit: s.SignalsPerSecond},
 		stalls:  stalls{db: sqldialect.Latest{DB: s.Database}, ended: map[row.Name]chan struct{}{}},
 		old:     newOldColumns(store, store.Need),
 		named:   newOldColumns(store, store.Prefer),
@@ -241,6 +241,7 @@ func (m *matcher) sweep() {
 
 func (m *matcher) sendSignals() {
 	now := m.now()
+	m.pacer.noteLoad(now, len(m.open))
 	for sub := m.pacer.next(now); sub != nil; sub = m.pacer.next(now) {
 		m.counts.signals.Add(1)
 		if sub.state == dueWide {

@@ -8,14 +8,41 @@ import (
 	"github.com/tidewire/tidewire/internal/node/source"
 )
 
+// leastSignalsPerSecond is the rate of a node with few subscriptions, unless one is configured.
+const leastSignalsPerSecond = 100
+
 // pacer decides which of the due subscriptions are signalled next. It allows a number of signals a
 // second, with an equal burst. Signals by key go first, but the others keep a quarter.
+//
+// Without a fixed limit, that number lets it signal all subscriptions within [timedLife]. Their
+// pages would make as many requests if they polled.
 type pacer struct {
-	perSecond   float64
+	limit int // signals a second, or zero
+	// load is the most subscriptions that the node has lately had, which it had at loadAt. Their
+	// present number would not do: it falls with each signal until the page has refetched.
+	load   int
+	loadAt instant
+
 	allowance   float64
 	refilled    instant
 	sent        int
 	byKey, wide queue
+}
+
+// noteLoad takes the number of the subscriptions that are not due.
+func (p *pacer) noteLoad(now instant, waiting int) {
+	load := waiting + p.length()
+	if load >= p.load || p.loadAt.add(timedLife) < now {
+		p.load = load
+		p.loadAt = now
+	}
+}
+
+func (p *pacer) perSecond() float64 {
+	if p.limit > 0 {
+		return float64(p.limit)
+	}
+	return max(leastSignalsPerSecond, float64(p.load)/timedLife.Seconds())
 }
 
 func (p *pacer) queueOf(due state) *queue {
@@ -30,7 +57,8 @@ func (p *pacer) length() int { return p.byKey.length + p.wide.length }
 // next returns a subscription that may be signalled now, or nil. It stays in its queue.
 func (p *pacer) next(now instant) *subscription {
 	elapsed := time.Duration(now-p.refilled) * time.Microsecond
-	p.allowance = min(p.perSecond, p.allowance+elapsed.Seconds()*p.perSecond)
+	perSecond := p.perSecond()
+	p.allowance = min(perSecond, p.allowance+elapsed.Seconds()*perSecond)
 	p.refilled = now
 	if p.allowance < 1 || p.length() == 0 {
 		return nil

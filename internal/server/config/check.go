@@ -292,6 +292,7 @@ func (c *Config) checkMutations() error {
 var mayBeZero = []string{
 	"limits.subscriptions_per_tenant", "timing.presence_grace", "timing.drain_window", "auth.jwt.leeway",
 	"postgres.read_connections", "postgres.write_connections", "limits.live_queries", keyLiveBytes, keyRelatedBytes,
+	"limits.signals_per_second",
 }
 
 // atLeast and atMost bound values whose limits are not zero.

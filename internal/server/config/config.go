@@ -278,8 +278,7 @@ func Defaults() Config {
 			Connections: 250_000, AcceptsPerSecond: 1000, AcceptBurst: 2000, FrameBytes: 256 << 10, FramesPerSecond: 64, FrameBurst: 256,
 			ChannelsPerConnection: 64, Channels: 1_000_000, LiveQueriesPerConnection: 128, QueueMessages: 1024, QueueBytes: 1 << 20, DroppedFrames: 32,
 			ResultBytes: 32 << 20, TotalResultBytes: 256 << 20, RowGuards: 50_000, DocumentBytes: 512 << 20, MutationBytes: 32 << 20,
-			SignalsPerSecond: 100,
-			PresenceBytes:    1024, StateBytes: 1024, PublishBatch: 1000, ObjectWaits: 10_000, ObjectWaitsPerClient: 256,
+			PresenceBytes: 1024, StateBytes: 1024, PublishBatch: 1000, ObjectWaits: 10_000, ObjectWaitsPerClient: 256,
 		},
 		Timing: timingConfig{
 			PresenceGrace: 10 * time.Second, PresenceTTL: time.Minute, HeartbeatInterval: 15 * time.Second, PingInterval: 25 * time.Second,
