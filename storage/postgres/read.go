@@ -125,12 +125,23 @@ func (d *Database) snapshot(ctx context.Context, conn *pgconn.PgConn) (*snapshot
 		}
 		if now := time.Now(); now.After(warned) {
 			warned = now.Add(10 * time.Second)
-			d.log.Warn("a read waits for a commit that is in the log but not visible: check whether the synchronous standby responds", "xid", xid)
+			d.warnOfHiddenCommit(ctx, conn, xid)
 		}
 		if !backoff.Sleep(ctx, wait.Delay(attempt)) {
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// warnOfHiddenCommit logs that a read waits for a commit. Without a synchronous standby, that
+// happens only while the database or this node is short of CPU.
+func (d *Database) warnOfHiddenCommit(ctx context.Context, conn *pgconn.PgConn, xid uint64) {
+	advice := "the database or this node may be overloaded"
+	rows, err := script(ctx, conn, "SHOW synchronous_standby_names")
+	if err == nil && rows[0][0] != "" {
+		advice = "check whether the synchronous standby responds"
+	}
+	d.log.Warn("a read waits for a commit that is in the log but not visible: "+advice, "xid", xid)
 }
 
 // fence returns the fence of a snapshot that is taken now.

@@ -18,9 +18,11 @@ const openingPlaces = 500
 // cheapest query first. A subscription that waits has no goroutine, no entry and no deadline. It
 // leaves the queue when it ends, so the limits on subscriptions also bound the queue.
 //
-// A read that lasts longer than [timing.OpeningPlace] is overdue, and gives up its place. While a
-// query has an overdue read, its further ones begin in their turn but take no place. So a slow or
-// blocked query keeps the others waiting only until its first read is overdue.
+// A read is overdue, and gives up its place, when neither it nor another read of its query has
+// ended for [timing.OpeningPlace]. While others end, the node is only busy, and more reads at once
+// would delay them all. While a query has an overdue read, its further ones begin in their turn but
+// take no place. So a slow or blocked query keeps the others waiting only until its first read is
+// overdue.
 //
 // The zero value is ready, and safe for concurrent use.
 type openings struct {
@@ -28,6 +30,8 @@ type openings struct {
 	waiting list.List  // of *opening
 	placed  int
 	overdue map[string]int // by query
+	// endedAt has, for each declared query, when the last of its reads that had a place has ended.
+	endedAt map[string]time.Time
 }
 
 // opening is the read of one subscription.
@@ -60,6 +64,10 @@ const (
 func (all *openings) add(ctx context.Context, query string, start func(done func())) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
+	if all.overdue == nil {
+		all.overdue = map[string]int{}
+		all.endedAt = map[string]time.Time{}
+	}
 	o := &opening{query: query, start: start}
 	queued := all.waiting.PushBack(o)
 	o.unwatch = context.AfterFunc(ctx, func() {
@@ -87,18 +95,19 @@ func (all *openings) advanceLocked() {
 	}
 }
 
-// expire takes the place from a read that is still running.
+// expire takes the place from a read that is still running, unless its query makes progress.
 func (all *openings) expire(o *opening) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if o.state != openingPlaced {
 		return
 	}
+	if rest := timing.OpeningPlace.Duration() - time.Since(all.endedAt[o.query]); rest > 0 {
+		o.timer.Reset(rest)
+		return
+	}
 	o.state = openingOverdue
 	all.placed--
-	if all.overdue == nil {
-		all.overdue = map[string]int{}
-	}
 	all.overdue[o.query]++
 	all.advanceLocked()
 }
@@ -110,6 +119,7 @@ func (all *openings) end(o *opening) {
 	case openingPlaced:
 		o.timer.Stop()
 		all.placed--
+		all.endedAt[o.query] = time.Now()
 	case openingOverdue:
 		all.overdue[o.query]--
 		if all.overdue[o.query] == 0 {

@@ -111,3 +111,19 @@ func TestEndedSubscriptionsLeaveTheQueue(t *testing.T) {
 		})
 	}
 }
+
+// A busy node has reads that take long, while others of the same query end.
+func TestABusyNodeKeepsTheOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l openingLog
+		place := timing.OpeningPlace.Duration()
+		l.add(t.Context(), "inbox", 3*openingPlaces)
+		for ended := 1; ended <= 6; ended++ {
+			time.Sleep(place * 2 / 3)
+			l.end(ended-1, ended)
+			l.expectBegun(t, openingPlaces+ended)
+		}
+		time.Sleep(place) // No read ends any more, so the query is blocked.
+		l.expectBegun(t, l.added)
+	})
+}
