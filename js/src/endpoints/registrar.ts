@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
-import { attempt, type Endpoint, objectOf, type Reply } from '../server/request.js'
+import { type Endpoint, objectOf, type Reply } from '../server/request.js'
 import { type Context, renderOf, warnOnce } from './context.js'
+import { type Poster, postByFetch, postCheaply } from './post.js'
 import { type Recorded, Recording, Witness } from './recording.js'
 
 /** This ticket makes the page ask again after a while. */
@@ -60,7 +61,9 @@ export class Registrar {
         const value = await read()
         const own = recording.close()
         const all = own === 'discarded' ? own : render?.read()
-        const ticket = await this.#ticketOf(all && all !== 'discarded' ? all : own, { route: `track/${read.name}` })
+        const recorded = all && all !== 'discarded' ? all : own
+        // From this `fetch`, Next.js learns that it cannot render the page ahead of time.
+        const ticket = await this.#ticketOf(recorded, { route: `track/${read.name}` }, postByFetch)
         return { value, ticket }
       } catch (error) {
         // The function may have read rows that it then found to be forbidden.
@@ -76,14 +79,14 @@ export class Registrar {
   ticketOfResponse(recording: Recording, status: number, origin: Origin): Promise<string | null> {
     // A batch with status 207 has a rejected part.
     if (status === 207) recording.discard()
-    return this.#ticketOf(recording.close(), origin).catch(() => NO_TICKET)
+    return this.#ticketOf(recording.close(), origin, postCheaply).catch(() => NO_TICKET)
   }
 
   /**
    * Returns a ticket, or null if no statement has run. It rejects only with what a framework throws
    * from `fetch` to say that a page cannot be rendered ahead of time.
    */
-  async #ticketOf(recorded: Recorded | 'discarded', origin: Origin): Promise<string | null> {
+  async #ticketOf(recorded: Recorded | 'discarded', origin: Origin, post: Poster): Promise<string | null> {
     if (recorded === 'discarded') return NO_TICKET
     if (!recorded.statements.length) {
       const fix = 'pass its pool to live.trace, or call live.record; Prisma needs version 7 or engineType = "client"'
@@ -96,10 +99,14 @@ export class Registrar {
       warnOnce(this.#context, 'no key', message)
       return NO_TICKET
     }
-    return performance.now() < this.#context.pausedUntil ? NO_TICKET : this.#register(recorded, origin)
+    return performance.now() < this.#context.pausedUntil ? NO_TICKET : this.#register(recorded, origin, post)
   }
 
-  async #register({ statements, databases, beganAt }: Recorded, { route, isPage }: Origin): Promise<string> {
+  async #register(
+    { statements, databases, beganAt }: Recorded,
+    { route, isPage }: Origin,
+    post: Poster,
+  ): Promise<string> {
     const { timeoutMs } = this.#server
     // The server subtracts the age from its own clock, which it reads at most a timeout from now.
     const deadline = performance.now() + timeoutMs
@@ -109,8 +116,7 @@ export class Registrar {
       ...(isPage && { 'tidewire-page': '1' }),
       ...(databases.length > 0 && { 'tidewire-database': databases.map(encodeURIComponent).join() }),
     }
-    const call = { method: 'POST', path: 'tickets', headers, body } as const
-    const outcome = await attempt(this.#server, call, (reply) => this.#read(reply))
+    const outcome = await post(this.#server, { path: 'tickets', headers, body }, (reply) => this.#read(reply))
     // A busy process can see a late response before the timeout. Its ticket could miss a change.
     if (outcome.kind === 'done') return performance.now() <= deadline ? outcome.value : NO_TICKET
     const { code, message } = outcome.error
@@ -120,7 +126,7 @@ export class Registrar {
   }
 
   /** Returns the ticket of a reply, or undefined if the failure concerns all requests. */
-  #read(reply: Reply): string | undefined {
+  #read(reply: Omit<Reply, 'headers'>): string | undefined {
     if (reply.status === 400 || reply.status === 413) {
       const message = `the server has rejected a request's statements with status ${reply.status}, so its page polls`
       warnOnce(this.#context, 'rejected', message)

@@ -75,7 +75,7 @@ export function exchange(endpoint: Endpoint, call: Call): Promise<Reply> {
   return retry(endpoint, call.signal, () => attempt(endpoint, call, success))
 }
 
-export const objectOf = ({ body }: Reply) => parseObject(new TextDecoder().decode(body))
+export const objectOf = ({ body }: Pick<Reply, 'body'>) => parseObject(new TextDecoder().decode(body))
 
 /** Repeats an attempt while it fails temporarily, for as long as the endpoint allows. */
 export async function retry<T>(
@@ -95,15 +95,12 @@ export async function retry<T>(
 }
 
 /** Makes one request. */
-export async function attempt<T>(
-  { url, key, timeoutMs = TIMEOUT_MS }: Endpoint,
-  call: Call,
-  success: Success<T>,
-): Promise<Outcome<T>> {
+export async function attempt<T>(endpoint: Endpoint, call: Call, success: Success<T>): Promise<Outcome<T>> {
+  const { key, timeoutMs = TIMEOUT_MS } = endpoint
   let reply: Reply
   const timeout = AbortSignal.timeout(timeoutMs)
   try {
-    const response = await fetch(`${String(url).replace(/\/$/, '')}/v1/${call.path}${queryString(call)}`, {
+    const response = await fetch(`${urlOf(endpoint, call.path)}${queryString(call)}`, {
       method: call.method ?? 'GET',
       headers: {
         authorization: `Bearer ${key}`,
@@ -126,6 +123,14 @@ export async function attempt<T>(
       ? failure('temporary', 'ANSWER_TIMEOUT', `no answer in ${timeoutMs} ms`)
       : failure('temporary', 'CONNECTION_FAILED', message)
   }
+  return judge(reply, success)
+}
+
+/** Returns the address of a path below /v1/. */
+export const urlOf = ({ url }: Endpoint, path: string): string => `${String(url).replace(/\/$/, '')}/v1/${path}`
+
+/** Returns the outcome of an attempt that has got a reply. */
+export function judge<R extends Omit<Reply, 'headers'>, T>(reply: R, success: (reply: R) => T | undefined): Outcome<T> {
   const value = success(reply)
   return value === undefined ? outcomeOf(reply.status, reply.ok ? undefined : objectOf(reply)) : { kind: 'done', value }
 }

@@ -25,6 +25,8 @@ beforeEach(() => {
   now = 0
   vi.spyOn(performance, 'now').mockImplementation(() => now)
   vi.spyOn(console, 'warn').mockImplementation(() => {})
+  // This runtime posts with `fetch`. post.test.ts has Node's way.
+  vi.stubGlobal('navigator', { userAgent: 'Deno' })
   vi.stubGlobal('fetch', async (url: string, init: RequestInit) => {
     posts.push({ url, init, ...JSON.parse(init.body as string) })
     return reply(init)
