@@ -281,3 +281,19 @@ it('an untouched page equals each of a series of random versions', async () => {
   }, versions)
   expect(wrong).toBeUndefined()
 })
+
+it.each([
+  ['the last row comes first', [5, 1, 2, 3, 4], ['5']],
+  ['the first row comes last', [2, 3, 4, 5, 1], ['1']],
+  ['two rows come first', [4, 5, 1, 2, 3], ['4', '5']],
+])('if %s, the others stay where they are', async (_, order, expected) => {
+  const list = (ids: number[]) => `<ul>${ids.map((id) => `<li><a href=/t/${id}>${id}</a></li>`).join('')}</ul>`
+  await open(list([1, 2, 3, 4, 5]))
+  const moved = await page.evaluate((html) => {
+    const observer = new MutationObserver(() => {})
+    observer.observe(document.body, { subtree: true, childList: true })
+    refresh(html)
+    return observer.takeRecords().flatMap(({ addedNodes }) => [...addedNodes].map((row) => row.textContent))
+  }, list(order))
+  expect([moved, await page.innerText('ul')]).toEqual([expected, order.join('\n')])
+})

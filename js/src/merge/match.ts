@@ -20,6 +20,13 @@ export interface Hints {
   editedIn(old: Element): Element | undefined
 }
 
+/** The last element of a sequence that has kept its order. */
+interface Step {
+  readonly old: Node
+  readonly place: number
+  readonly before: Step | undefined
+}
+
 /** In a form, a field named `children` would hide that property. */
 export const childrenOf = (parent: Node): Element[] =>
   [...parent.childNodes].filter((child) => child instanceof Element)
@@ -65,6 +72,27 @@ export function matchChildren(oldParent: Element, newParent: Element, hints: Hin
     if (!(next instanceof Element) && old?.nodeType === next.nodeType) pairs.set(next, old)
   }
   return pairs
+}
+
+/**
+ * Returns the most old elements that have kept their order, so that the fewest must move. If the
+ * last of the rows a, b, c comes first, those are a and b.
+ */
+export function unmovedOf(olds: readonly ChildNode[], newParent: Element, pairs: Map<Node, ChildNode>): Set<Node> {
+  const places = new Map(olds.map((old, place) => [old, place]))
+  // Of all rising sequences with n + 1 elements so far, the lowest one ends with `ends[n]`.
+  const ends: Step[] = []
+  for (const next of childrenOf(newParent)) {
+    const old = pairs.get(next)
+    if (!old) continue
+    const place = places.get(old) ?? 0
+    let length = ends.length
+    while ((ends[length - 1]?.place ?? -1) > place) length--
+    ends[length] = { old, place, before: ends[length - 1] }
+  }
+  const unmoved = new Set<Node>()
+  for (let step = ends.at(-1); step; step = step.before) unmoved.add(step.old)
+  return unmoved
 }
 
 /**

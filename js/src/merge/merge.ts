@@ -3,12 +3,16 @@
 // A private copy holds the server's last HTML, and each of its nodes has a twin in the page. New
 // HTML is compared with that copy, and only the differences are made on the twins. For example, a
 // menu that a script has opened stays open, because the server has not changed its class.
+//
+// The copy too gets only the differences. In Chromium, each insertion into a document takes time for
+// each of its forms, so rebuilding a table with a form in each row would take quadratic time.
 import { acceptValues, editedScopes, watchEdits } from './edits.js'
 import { undo } from './loading.js'
-import { childrenOf, FLASH, matchChildren, strandsTick } from './match.js'
+import { childrenOf, FLASH, matchChildren, strandsTick, unmovedOf } from './match.js'
 import {
   childHolding,
   contentOf,
+  copyAttributes,
   detach,
   dropScripts,
   isItem,
@@ -55,7 +59,7 @@ export class Merge {
   readonly #twins = new WeakMap<Node, ChildNode>()
   readonly #createdAt = performance.now()
   readonly #vanishedEarly = new WeakSet<Node>()
-  #copy: Element
+  readonly #copy: Element
   #isFirst = true
   /** These are set for one call of `apply`. */
   #edited: Element[] = []
@@ -90,17 +94,17 @@ export class Merge {
   }
 
   /**
-   * Merges a new version, which it leaves as it is. Apply it again when `isHolding` may have ended.
+   * Merges a new version, from which it only removes the scripts. Apply it again when `isHolding`
+   * may have ended.
    */
-  apply(fresh: Element, { isCheck = false }: MergeOptions = {}): void {
-    const next = this.#copy.ownerDocument.importNode(fresh, true)
+  apply(next: Element, { isCheck = false }: MergeOptions = {}): void {
     dropScripts(next)
     this.text = textOf(next)
     this.isHolding = false
     this.added = []
     this.#edited = editedScopes()
     this.#isLearning = this.#isFirst && isCheck
-    this.#copy = this.#update(this.#copy, next) as Element
+    this.#update(this.#copy, next)
     this.#isFirst = false
     acceptValues(this.#edited)
   }
@@ -128,29 +132,34 @@ export class Merge {
     return this.#hasEdits(live) || (live.contains(focused) && Boolean(focused?.matches(':read-write')))
   }
 
-  /** Makes a node's changes on its twin. Returns the version that the twin then shows. */
-  #update(old: ChildNode, next: ChildNode): ChildNode {
+  /** Makes a node's changes on its twin. The copy keeps the version that the twin then shows. */
+  #update(old: ChildNode, next: ChildNode): void {
+    if (old.isEqualNode(next) || (old instanceof Element && old.matches(KEPT))) return
+    if (this.#isFlash(old) && textOf(old) && !textOf(next)) return
     const live = this.#twinOf(old)
-    if (old.isEqualNode(next) || (old instanceof Element && old.matches(KEPT))) return old
-    if (this.#isFlash(old) && textOf(old) && !textOf(next)) return old
     const isTicked = old instanceof Element && strandsTick(old, next as Element, this.#editedIn(old))
     if (isTicked || this.#outdatesEditor(old, next) || this.#edited.includes(live as Element)) {
       // A new token against forgery is nothing that the user waits for.
       this.isHolding ||= markupOf(old) !== markupOf(next)
-      return old
-    }
-    this.#twins.set(next, live)
-    if (old instanceof Element && next instanceof Element) {
-      const value = this.#isLearning ? undefined : newValueOf(live, old, next)
-      if (!this.#isLearning) updateAttributes(live as Element, old, next)
-      const isDrawnByItself = this.#isFirst && next.localName.includes('-') && !next.firstElementChild
-      if (!isDrawnByItself || !old.firstElementChild) this.#updateChildren(old, next)
-      Object.assign(live, value)
-      if (!this.#isLearning) updateEditor(old, next)
+    } else if (old instanceof Element && next instanceof Element) {
+      this.#updateElement(old, next)
     } else {
       live.nodeValue = next.nodeValue
+      old.nodeValue = next.nodeValue
     }
-    return next
+  }
+
+  #updateElement(old: Element, next: Element): void {
+    const live = this.#twinOf(old) as Element
+    const value = this.#isLearning ? undefined : newValueOf(live, old, next)
+    const hasNewValue = old.getAttribute('value') !== next.getAttribute('value')
+    if (!this.#isLearning) updateAttributes(live, old, next)
+    copyAttributes(old, next)
+    const isDrawnByItself = this.#isFirst && next.localName.includes('-') && !next.firstElementChild
+    if (isDrawnByItself && old.firstElementChild) this.#copyChildren(old, next)
+    else this.#updateChildren(old, next)
+    Object.assign(live, value)
+    if (!this.#isLearning && hasNewValue) updateEditor(next)
   }
 
   /**
@@ -174,35 +183,36 @@ export class Merge {
       return
     }
     const pairs = matchChildren(oldParent, newParent, { editedIn: (old) => this.#editedIn(old) })
-    const places = new Map(olds.map((old, place) => [old, place]))
+    const unmoved = unmovedOf(olds, newParent, pairs)
     const strangers = this.#strangersIn(live, olds)
     const matched = new Set(pairs.values())
-    const held = olds.filter((old) => !matched.has(old) && !this.#remove(old, strangers))
+    for (const old of olds) {
+      if (matched.has(old)) continue
+      // The copy keeps a node that has to wait, so that a later merge removes it.
+      if (this.#remove(old, strangers)) detach(old)
+      else oldParent.appendChild(old)
+    }
 
     let previous: ChildNode | undefined
-    let lastPlace = -1
+    let previousCopy: ChildNode | undefined
     let hasMoved = false
-    for (const next of [...newParent.childNodes]) {
+    for (const next of newParent.childNodes) {
       const old = pairs.get(next)
       const isShown = old && this.#twinOf(old).isConnected
       // What a script has taken out of the page, such as another page of a table, stays out.
       const isKnown = old && (isShown || markupOf(old) === markupOf(next))
-      let shown = isKnown ? old : next
-      if (isShown) shown = this.#update(old, next)
-      if (shown !== next) next.replaceWith(shown)
-      const twin = isKnown ? this.#twinOf(shown) : this.#create(next)
+      if (isShown) this.#update(old, next)
+      if (old && !isKnown) detach(old)
+      const copy = isKnown ? old : this.#create(next)
+      const twin = this.#twinOf(copy)
       // A text moves with the element before it.
-      if (next instanceof Element) {
-        const place = (old && places.get(old)) ?? -1
-        hasMoved = !isKnown || place < lastPlace
-        lastPlace = Math.max(lastPlace, place)
-      }
+      if (next instanceof Element) hasMoved = !isKnown || !unmoved.has(old)
+      if (hasMoved || !isKnown) place(oldParent, copy, previousCopy)
       const isPlaced = isKnown ? hasMoved && twin.parentNode === live : this.#admit(live, next, old, strangers)
       if (isPlaced && !(isKnown && this.#isLearning)) place(live, twin, previous)
       previous = childHolding(live, twin) ?? namesakeIn(live, next) ?? previous
+      previousCopy = copy
     }
-    // The copy keeps these, so that a later merge removes them.
-    newParent.append(...held)
   }
 
   /**
@@ -213,13 +223,19 @@ export class Merge {
     const isChanged = contentOf(old) !== contentOf(next)
     if (!isChanged || this.#isInUse(live)) {
       this.isHolding ||= isChanged
-      next.replaceChildren(...old.childNodes)
     } else if (live.localName.includes('-')) {
       // A custom element draws its content when it is added.
-      live.replaceWith(this.#create(next))
+      old.replaceChildren(...old.ownerDocument.importNode(next, true).childNodes)
+      live.replaceWith(this.#createTwin(old))
     } else {
-      live.replaceChildren(...[...next.childNodes].map((child) => this.#create(child)))
+      this.#copyChildren(old, next)
+      live.replaceChildren(...[...old.childNodes].map((child) => this.#twinOf(child)))
     }
+  }
+
+  /** Gives a copy the children of its new version. Their twins are not in the page yet. */
+  #copyChildren(old: Element, next: Element): void {
+    old.replaceChildren(...[...next.childNodes].map((child) => this.#create(child)))
   }
 
   /** Reports whether a script has replaced all that the server had put into an element. */
@@ -282,7 +298,14 @@ export class Merge {
     return true
   }
 
-  #create(copy: ChildNode): ChildNode {
+  /** Returns the copy of a new node, which has a twin. Neither has a parent yet. */
+  #create(next: ChildNode): ChildNode {
+    const copy = this.#copy.ownerDocument.importNode(next, true)
+    this.#createTwin(copy)
+    return copy
+  }
+
+  #createTwin(copy: ChildNode): ChildNode {
     const live = document.importNode(copy, true)
     this.#link(copy, live)
     if (live instanceof Element) this.added.push(live)

@@ -29,9 +29,9 @@ export function isItem(element: Element): boolean {
 }
 
 /** Trix, the editor of Rails, reads its hidden field only once, and would save its old text. */
-export function updateEditor(old: Element, next: Element): void {
+export function updateEditor(next: Element): void {
   const [id, value] = [next.getAttribute('id'), next.getAttribute('value')]
-  if (!id || value === old.getAttribute('value')) return
+  if (!id) return
   const editor = document.querySelector(`trix-editor[input="${CSS.escape(id)}"]`)
   if (editor) Object.assign(editor, { value: value ?? '' })
 }
@@ -60,6 +60,15 @@ export function updateAttributes(live: Element, old: Element, next: Element): vo
     } else {
       live.removeAttribute(name)
     }
+  }
+}
+
+/** Gives an element exactly the attributes of another. */
+export function copyAttributes(to: Element, from: Element): void {
+  for (const name of to.getAttributeNames()) if (!from.hasAttribute(name)) to.removeAttribute(name)
+  for (const name of from.getAttributeNames()) {
+    if (to.getAttribute(name) === from.getAttribute(name)) continue
+    to.setAttributeNode(to.ownerDocument.importNode(from.getAttributeNode(name) as Attr))
   }
 }
 
