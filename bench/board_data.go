@@ -94,11 +94,15 @@ func sqliteBoardSchema() string {
 // mysqlBoardSchema needs a session with PIPES_AS_CONCAT.
 func mysqlBoardSchema() string {
 	forMySQL := strings.NewReplacer(" / ", " DIV ", "state text", "state varchar(32)")
-	return forMySQL.Replace(sqliteBoardSchema())
+	const analyze = "; ANALYZE TABLE project, person, label, member, issue, issue_label, comment"
+	return forMySQL.Replace(sqliteBoardSchema()) + analyze
 }
 
 // tableRows has rows of the issue tracker by table: what the database has, or a client of Zero.
 type tableRows map[string][]record
+
+// commentCounts is the table that a client of Zero has in place of the comments.
+const commentCounts = "comment_count"
 
 // board computes the query "board" of config/board.yaml from rows that include all that it shows.
 func (t tableRows) board(project int) []record {
@@ -119,6 +123,9 @@ func (t tableRows) withIncludes(issues []record) []record {
 		issue["assignee"] = t.find("person", issue["assignee_id"])
 		issue["creator"] = t.find("person", issue["creator_id"])
 		issue["comments"] = float64(len(t.where("comment", "issue_id", issue["id"])))
+		for _, count := range t.where(commentCounts, "issue_id", issue["id"]) {
+			issue["comments"] = count["_0_value"]
+		}
 		links := t.where("issue_label", "issue_id", issue["id"])
 		slices.SortFunc(links, by("label_id"))
 		labels := []any{}

@@ -36,8 +36,6 @@ type boardWriter struct {
 	random  *rand.Rand
 	viewers [][]int // the users who view each project; the projects with viewers come first
 	deck    []string
-	// The writes go to the projects from first up to, but not including, end.
-	first, end int
 	// hidesClosed means that an issue leaves its board when it is closed.
 	hidesClosed bool
 
@@ -63,7 +61,6 @@ func newBoardWriterOf(projects int, viewers [][]int) *boardWriter {
 	w := &boardWriter{
 		random:      rand.New(rand.NewPCG(1, 2)),
 		viewers:     viewers,
-		end:         len(viewers),
 		issues:      make([][]int, projects),
 		labelSwaps:  map[int]int{},
 		nextIssue:   projects * issuesPerProject,
@@ -84,7 +81,7 @@ func (w *boardWriter) next(kind string, stamp func(project int) int64) ([]statem
 	if i < 0 {
 		return nil, fmt.Errorf("no kind of write is named %q", kind)
 	}
-	project := w.first + w.random.IntN(w.end-w.first)
+	project := w.random.IntN(len(w.viewers))
 	return writeKinds[i].statements(w, project, stamp(project)), nil
 }
 

@@ -4,28 +4,44 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 )
 
-// The tracker of the scenario endpoints has a project for each tenant.
 const (
-	watchedTenants   = 1000
-	unwatchedTenants = 100 // They have no screens.
-	allTenants       = watchedTenants + unwatchedTenants
+	endpointTenants  = 1000
 	screensPerTenant = 2
+	busyViewers      = 1000
+	busyWriteRate    = 5
 	pollInterval     = 5 * time.Second
 )
+
+var endpointParts = flag.String("endpoints", "polling,live,busy,tickets", "parts of the scenario endpoints")
+
+// kanbanViewer is a member of a tenant who has its board open.
+type kanbanViewer struct{ tenant, user int }
+
+// viewersOf returns the same number of viewers for each of the first tenants.
+func viewersOf(tenants, perTenant int) (viewers []kanbanViewer) {
+	for n := range tenants * perTenant {
+		tenant := n % tenants
+		viewers = append(viewers, kanbanViewer{tenant, tenant*peoplePerTenant + n/tenants%peoplePerTenant})
+	}
+	return viewers
+}
 
 // endpointTrial is a trial whose screens read their boards from endpoints/backend.js.
 type endpointTrial struct {
 	*trial
-	backend string // its address
-	boards  []subscription
-	writer  *boardWriter
+	backend *syncServer
+	writer  *kanbanWriter
 }
 
 // liveEndpoints compares live endpoints with polling, and then measures what a ticket costs.
@@ -33,70 +49,51 @@ func liveEndpoints(ctx context.Context, _ []target) error {
 	if err := buildEndpoints(ctx); err != nil {
 		return err
 	}
-	db, err := startPostgresStoreWith(ctx, postgresBoardSchema(allTenants))
+	db, err := startPostgresStoreWith(ctx, kanbanSchema(endpointTenants))
 	if err != nil {
 		return err
 	}
 	defer db.stop()
-	const title = "Live endpoints: %d screens of %d tenants, %g writes a second"
-	printHeading(fmt.Sprintf(title, watchedTenants*screensPerTenant, watchedTenants, *writeRate),
-		refetchColumns)
-	err = withBackend(ctx, db, nil, func(e *endpointTrial) error {
-		return e.measureSignals(ctx, "live, unindexed")
-	})
-	if err != nil {
-		return err
+	spread := workload{"2,000 screens", viewersOf(endpointTenants, screensPerTenant), endpointTenants, *writeRate}
+	busy := workload{"a busy page", viewersOf(1, busyViewers), 1, busyWriteRate}
+	printHeading("Live endpoints beside polling", refetchColumns)
+	for _, part := range []struct {
+		name string
+		run  func(*endpointTrial) error
+	}{
+		{"polling", func(e *endpointTrial) error { return e.measureScreens(ctx, spread, pollInterval) }},
+		{"live", func(e *endpointTrial) error { return e.measureScreens(ctx, spread, 0) }},
+		{"busy", func(e *endpointTrial) error { return e.measureScreens(ctx, busy, pollInterval) }},
+		{"busy", func(e *endpointTrial) error { return e.measureScreens(ctx, busy, 0) }},
+		{"tickets", func(e *endpointTrial) error { return e.measureTickets(ctx, spread.viewers) }},
+	} {
+		if !slices.Contains(strings.Split(*endpointParts, ","), part.name) {
+			continue
+		}
+		if err := withBackend(ctx, db, part.run); err != nil {
+			return err
+		}
 	}
-	return withBackend(ctx, db, personIndexes, func(e *endpointTrial) error {
-		if err := e.measurePolling(ctx); err != nil {
-			return err
-		}
-		if err := e.measureSignals(ctx, "live"); err != nil {
-			return err
-		}
-		fmt.Println()
-		return e.measureTickets(ctx)
-	})
+	return nil
 }
 
-// personIndexes let the server find a person's issues. Without them it follows the whole table.
-var personIndexes = []statement{
-	sqlOf("CREATE INDEX ON issue (assignee_id)"),
-	sqlOf("CREATE INDEX ON issue (creator_id)"),
-}
-
-// withBackend calls run with a server and a backend, on a fresh copy of the database.
-func withBackend(
-	ctx context.Context, db *postgresStore, prepare []statement, run func(*endpointTrial) error,
-) error {
-	s := setup{config: configOf("endpoints"), prepare: prepare}
-	return eachTrial(ctx, db, s, func(t *trial) error {
-		settings := record{"database": db.url, "tidewire": t.server.addr}
-		backend, err := startScript(ctx, "backend.js", "/ready", settings)
+// withBackend calls run with each server and a backend, on a fresh copy of the database.
+func withBackend(ctx context.Context, db *postgresStore, run func(*endpointTrial) error) error {
+	return eachTrial(ctx, db, indexedKanban(), func(t *trial) error {
+		if err := t.server.awaitFollowed(ctx, kanbanTables...); err != nil {
+			return err
+		}
+		backend, err := t.startScript(ctx, "backend.js", "/ready", record{"database": db.url})
 		if err != nil {
 			return err
 		}
 		defer backend.stop()
-		return run(newEndpointTrial(t, backend.addr))
+		return run(&endpointTrial{t, backend, newKanbanWriter()})
 	})
 }
 
-func newEndpointTrial(t *trial, backend string) *endpointTrial {
-	e := &endpointTrial{trial: t, backend: backend}
-	viewers := make([][]int, allTenants)
-	for user := range allTenants * screensPerTenant {
-		project := user % allTenants
-		viewers[project] = append(viewers[project], user)
-		if project < watchedTenants {
-			e.boards = append(e.boards, subscription{user: user, project: project})
-		}
-	}
-	e.writer = newBoardWriterOf(allTenants, viewers)
-	return e
-}
-
-func (e *endpointTrial) urlOf(board subscription) string {
-	return fmt.Sprintf("http://%s/board?project=%d&user=%d", e.backend, board.project, board.user)
+func (e *endpointTrial) urlOf(v kanbanViewer) string {
+	return fmt.Sprintf("http://%s/board?workspace=w%d&user=%d", e.backend.addr, v.tenant, v.user)
 }
 
 // buildEndpoints installs what the scripts import, and builds the package tidewire.
@@ -109,8 +106,19 @@ func buildEndpoints(ctx context.Context) error {
 	return runQuietly(exec.CommandContext(ctx, "npm", "--prefix", "../js", "run", "build"))
 }
 
-// startScript runs a script of the folder endpoints, and waits until it serves a path.
-func startScript(ctx context.Context, name, path string, settings record) (*syncServer, error) {
+// startScript runs a script of the folder endpoints, and waits until it serves a path. Beside the
+// binary of -baseline, it imports the package that has been built in the checkout of -before.
+func (t *trial) startScript(ctx context.Context, name, path string, settings record) (*syncServer, error) {
+	checkout := ".."
+	if t.name == "baseline" && *other != "" {
+		checkout = *other
+	}
+	dist, err := filepath.Abs(filepath.Join(checkout, "js", "dist"))
+	if err != nil {
+		return nil, err
+	}
+	settings["dist"] = dist
+	settings["tidewire"] = t.server.addr
 	addr, err := freeAddr()
 	if err != nil {
 		return nil, err
@@ -132,8 +140,8 @@ func startScript(ctx context.Context, name, path string, settings record) (*sync
 
 // awaitTickets waits until the server has had so many waiting tickets, and has sent no signal, for
 // two seconds.
-func (e *endpointTrial) awaitTickets(ctx context.Context, count int) error {
-	metric := func(name string) float64 { return e.server.metric("tidewire_endpoint_" + name) }
+func (t *trial) awaitTickets(ctx context.Context, count int) error {
+	metric := func(name string) float64 { return t.server.metric("tidewire_endpoint_" + name) }
 	return until(ctx, fmt.Sprint(count, " waiting tickets"), patience, func() bool {
 		signals := metric("signals_total")
 		time.Sleep(2 * time.Second)

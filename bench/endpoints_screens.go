@@ -4,126 +4,108 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/cli/load"
 )
 
-const refetchColumns = "screens | writes | requests a second | refetches | for each changed answer | " +
-	latencyColumns + " | server CPU ms | database CPU ms | lookups | stale"
+const refetchColumns = "screens | server | requests a second | in the last third | signals a second | " +
+	"for each changed answer | " + latencyColumns + " | CPU ms a second: server | backend | database | stale"
 
-// refetch is a request of a screen. The times are in microseconds.
+// workload has open boards, and the mix of writes to their tenants.
+type workload struct {
+	name      string
+	viewers   []kanbanViewer
+	tenants   int
+	writeRate float64
+}
+
+// refetch is a request of a screen.
 type refetch struct {
-	Screen  int
-	Start   int64
-	Stamp   int64 // the highest in its answer
+	Start   int64 // in Unix microseconds
 	Changed bool
+	Titles  []string // that the screen's previous answer lacked
 }
 
-// endpointScreens are the screens of endpoints/screens.js.
-type endpointScreens struct {
-	*endpointTrial
-	label  string
-	script *syncServer
-}
-
-// openScreens opens screens that poll, or that use live endpoints if the interval is zero.
-func (e *endpointTrial) openScreens(
-	ctx context.Context, label string, interval time.Duration,
-) (*endpointScreens, error) {
-	var screens []record
-	for _, board := range e.boards {
-		screens = append(screens, record{"url": e.urlOf(board), "token": tokenOf(board.user)})
+// measureScreens opens the screens of endpoints/screens.js, writes the mix, and prints a row. The
+// screens poll, or use live endpoints if the interval is zero.
+func (e *endpointTrial) measureScreens(ctx context.Context, w workload, interval time.Duration) error {
+	label := w.name + ", live"
+	if interval > 0 {
+		label = w.name + ", polling"
 	}
-	settings := record{"tidewire": e.server.addr, "pollMs": interval.Milliseconds(), "screens": screens}
-	script, err := startScript(ctx, "screens.js", "/0", settings)
-	return &endpointScreens{e, label, script}, err
-}
-
-func (e *endpointTrial) measurePolling(ctx context.Context) error {
-	s, err := e.openScreens(ctx, "polling", pollInterval)
+	script, err := e.openScreens(ctx, w.viewers, interval)
 	if err != nil {
 		return err
 	}
-	defer s.script.stop()
-	return s.measureMix(ctx, "their tenants", 0, watchedTenants)
-}
+	defer script.stop()
 
-func (e *endpointTrial) measureSignals(ctx context.Context, label string) error {
-	s, err := e.openScreens(ctx, label, 0)
-	if err != nil {
-		return err
-	}
-	defer s.script.stop()
-	// The first tickets are signalled when their tables join the feed.
-	if err := e.awaitTickets(ctx, len(e.boards)); err != nil {
-		return err
-	}
-	if err := s.measureMix(ctx, "their tenants", 0, watchedTenants); err != nil {
-		return err
-	}
-	if err := e.awaitTickets(ctx, len(e.boards)); err != nil {
-		return err
-	}
-	return s.measureMix(ctx, "other tenants", watchedTenants, allTenants)
-}
-
-// measureMix writes the mix to the tenants from first up to end, and prints a row.
-func (s *endpointScreens) measureMix(ctx context.Context, tenants string, first, end int) error {
-	if _, err := s.takeRefetches(); err != nil {
-		return err
-	}
-	s.writer.first, s.writer.end = first, end
-	stamps := map[int][]int64{}
-	stamp := func(project int) int64 {
-		now := time.Now().UnixMicro()
-		stamps[project] = append(stamps[project], now)
-		return now
-	}
-	lookups := s.server.metric("tidewire_endpoint_lookups_total")
-	var began time.Time
-	c, err := s.measure(ctx, s.label+" "+tenants, func() (int, error) {
-		began = time.Now()
-		return paced(lengthOr(30*time.Second), func() error {
-			statements, err := s.writer.next("mix", stamp)
-			if err != nil {
-				return err
-			}
-			return s.db.commit(ctx, statements...)
+	signals := e.server.metric("tidewire_endpoint_signals_total")
+	backendBefore, _ := treeUsage(e.backend.pid)
+	began := time.Now()
+	writtenAt := map[string]int64{}
+	random := rand.New(rand.NewPCG(1, 3))
+	c, err := e.measure(ctx, label, func() (int, error) {
+		return pacedAt(w.writeRate, lengthOr(30*time.Second), func() error {
+			statements := e.writer.next(random.IntN(w.tenants))
+			writtenAt[e.writer.lastText()] = time.Now().UnixMicro()
+			return e.db.commit(ctx, statements...)
 		})
 	})
 	if err != nil {
 		return err
 	}
-	time.Sleep(pollInterval + 2*time.Second)
-	lookups = s.server.metric("tidewire_endpoint_lookups_total") - lookups
-	refetches, err := s.takeRefetches()
-	if err != nil {
-		return err
-	}
-	stale, err := s.countStale(ctx)
-	if err != nil {
-		return err
-	}
+	signals = e.server.metric("tidewire_endpoint_signals_total") - signals
+	backendAfter, _ := treeUsage(e.backend.pid)
 
-	count, perChange := countRefetches(refetches, began, began.Add(c.elapsed))
-	writes := float64(c.operations)
-	fmt.Printf("| %s | %d, %s | %s | %.0f | %s | %s | %s | %s | %s | %d |\n",
-		s.name+", "+s.label, c.operations, tenants, figure(count/c.elapsed.Seconds()), count, figure(perChange),
-		s.delayCells(stamps, refetches), figure(c.serverMs/writes), figure(c.cpuMs/writes),
-		figure(lookups/writes), stale)
+	stale, err := e.countStale(ctx, script, w.viewers)
+	if err != nil {
+		return err
+	}
+	var refetches []refetch
+	if err := fetchJSON(script.addr+"/fetches", &refetches); err != nil {
+		return err
+	}
+	seconds := c.elapsed.Seconds()
+	ended := began.Add(c.elapsed)
+	count, changed := countRefetches(refetches, began, ended)
+	late, _ := countRefetches(refetches, ended.Add(-c.elapsed/3), ended)
+	fmt.Printf("| %s | %s | %s | %s | %s | %s | %s | %s | %s | %s | %d |\n",
+		label, e.name, figure(count/seconds), figure(3*late/seconds), figure(signals/seconds),
+		figure(count/changed), delayCells(writtenAt, refetches),
+		figure(c.serverMs/seconds), figure(ms(backendAfter-backendBefore)/seconds), figure(c.cpuMs/seconds), stale)
 	if stale > 0 {
 		return fmt.Errorf("%d screens differ from the database", stale)
 	}
 	return nil
 }
 
-// countRefetches returns how many refetches began between two times, and how many that is for each
+// openScreens returns when all screens have their rows, and live ones a ticket that lasts.
+func (e *endpointTrial) openScreens(
+	ctx context.Context, viewers []kanbanViewer, interval time.Duration,
+) (*syncServer, error) {
+	var screens []record
+	for _, v := range viewers {
+		screens = append(screens, record{"url": e.urlOf(v), "token": tokenOf(v.user)})
+	}
+	settings := record{"pollMs": interval.Milliseconds(), "screens": screens}
+	script, err := e.startScript(ctx, "screens.js", "/0", settings)
+	if err != nil || interval > 0 {
+		return script, err
+	}
+	if err := e.awaitTickets(ctx, len(viewers)); err != nil {
+		script.stop()
+		return nil, err
+	}
+	return script, nil
+}
+
+// countRefetches returns how many refetches began between two times, and how many of them brought a
 // changed answer.
-func countRefetches(refetches []refetch, from, to time.Time) (count, perChange float64) {
-	changed := 0.0
+func countRefetches(refetches []refetch, from, to time.Time) (count, changed float64) {
 	for _, r := range refetches {
 		if r.Start < from.UnixMicro() || r.Start > to.UnixMicro() {
 			continue
@@ -133,46 +115,40 @@ func countRefetches(refetches []refetch, from, to time.Time) (count, perChange f
 			changed++
 		}
 	}
-	if changed == 0 {
-		return count, math.NaN()
-	}
-	return count, count / changed
+	return count, changed
 }
 
-func (s *endpointScreens) takeRefetches() (refetches []refetch, err error) {
-	err = fetchJSON(s.script.addr+"/fetches", &refetches)
-	return refetches, err
-}
-
-// delayCells returns the cells of latencyColumns for the time from each write to the start of the
-// first refetch that has it, on each screen of its tenant.
-func (s *endpointScreens) delayCells(stamps map[int][]int64, refetches []refetch) string {
+// delayCells returns the cells of latencyColumns for the time from the write of a card's title to
+// the start of the first refetch that has it, on each screen.
+func delayCells(writtenAt map[string]int64, refetches []refetch) string {
 	var h load.Histogram
-	seen := make([]int64, len(s.boards))
 	for _, r := range refetches {
-		for _, stamp := range stamps[s.boards[r.Screen].project] {
-			if seen[r.Screen] < stamp && stamp <= r.Stamp {
-				h.Add(time.Duration(max(0, r.Start-stamp)) * time.Microsecond)
+		for _, title := range r.Titles {
+			if at, isWritten := writtenAt[title]; isWritten {
+				h.Add(time.Duration(max(0, r.Start-at)) * time.Microsecond)
 			}
 		}
-		seen[r.Screen] = max(seen[r.Screen], r.Stamp)
-	}
-	if h.Count() == 0 {
-		return "– | –"
 	}
 	return figure(ms(h.Quantile(0.5))) + " | " + figure(ms(h.Quantile(0.99)))
 }
 
-// countStale returns the number of screens whose rows are not the database's.
-func (s *endpointScreens) countStale(ctx context.Context) (stale int, err error) {
-	boardOf := boardsOf(ctx, s.db)
-	for i, board := range s.boards {
-		want, err := boardOf(board)
-		if err != nil {
+// countStale returns the number of screens whose rows differ from their endpoint's, once the queue
+// of signals is empty and each screen has had the time to poll.
+func (e *endpointTrial) countStale(ctx context.Context, script *syncServer, viewers []kanbanViewer) (int, error) {
+	err := until(ctx, "the last signal", patience, func() bool {
+		return e.server.metric("tidewire_endpoint_delayed_signals") == 0
+	})
+	if err != nil {
+		return 0, err
+	}
+	time.Sleep(pollInterval + 2*time.Second)
+	stale := 0
+	for i, v := range viewers {
+		var got, want []record
+		if err := fetchJSON(strings.TrimPrefix(e.urlOf(v), "http://"), &want); err != nil {
 			return 0, err
 		}
-		var got []record
-		if err := fetchJSON(fmt.Sprintf("%s/%d", s.script.addr, i), &got); err != nil {
+		if err := fetchJSON(fmt.Sprintf("%s/%d", script.addr, i), &got); err != nil {
 			return 0, err
 		}
 		if !slices.EqualFunc(got, want, sameRecord) {

@@ -7,55 +7,86 @@ import (
 	"net/http"
 	"slices"
 	"time"
-
-	"github.com/gorilla/websocket"
 )
 
-const ticketsPerConnection = 10
+const (
+	// ticketTurn is how many requests of one kind follow each other, so that their CPU can be read.
+	ticketTurn           = 200
+	ticketsPerConnection = 10
+)
 
-// measureTickets requests each board with and without a ticket, one request at a time, and then
-// measures the heap of those tickets.
-func (e *endpointTrial) measureTickets(ctx context.Context) error {
-	if err := e.awaitTickets(ctx, 0); err != nil {
-		return err
-	}
+// requestCosts is what the requests of one kind have taken.
+type requestCosts struct {
+	took            []time.Duration
+	server, backend time.Duration // CPU
+}
+
+func (c *requestCosts) median() float64 {
+	return ms(slices.Sorted(slices.Values(c.took))[len(c.took)/2])
+}
+
+// measureTickets requests each board with and without a ticket, in turns. The first round only
+// warms the backend up.
+func (e *endpointTrial) measureTickets(ctx context.Context, viewers []kanbanViewer) error {
+	var plain, live requestCosts
 	var tickets []string
-	took := map[bool][]time.Duration{}
-	c, err := e.measure(ctx, "tickets", func() (int, error) {
-		for i, board := range e.boards {
-			// The second request finds the caches warm, so the two kinds take turns to be first.
-			for _, isLive := range []bool{i%2 == 0, i%2 != 0} {
-				start := time.Now()
-				ticket, err := e.request(ctx, board, isLive)
+	for _, round := range []string{"warm-up", "tickets"} {
+		plain, live, tickets = requestCosts{}, requestCosts{}, nil
+		err := e.server.profiled(round, func() error {
+			for turn := range slices.Chunk(viewers, ticketTurn) {
+				if _, err := e.requestEach(ctx, turn, false, &plain); err != nil {
+					return err
+				}
+				issued, err := e.requestEach(ctx, turn, true, &live)
 				if err != nil {
-					return 0, err
+					return err
 				}
-				took[isLive] = append(took[isLive], time.Since(start))
-				if isLive {
-					tickets = append(tickets, ticket)
-				}
+				tickets = append(tickets, issued...)
 			}
+			return nil
+		})
+		if err != nil {
+			return err
 		}
-		return len(tickets), nil
-	})
-	if err != nil {
-		return err
 	}
 	heap, err := e.heapPerTicket(ctx, tickets)
 	if err != nil {
 		return err
 	}
-	median := func(all []time.Duration) float64 { return ms(slices.Sorted(slices.Values(all))[len(all)/2]) }
-	plain, live := median(took[false]), median(took[true])
-	printHeading("Tickets", "p50 ms without | with | added | server CPU ms | characters | bytes of heap")
-	fmt.Printf("| %s | %s | %s | %s | %d | %d |\n\n", figure(plain), figure(live), figure(live-plain),
-		figure(c.serverMs/float64(len(tickets))), len(tickets[0]), heap)
+	each := func(cpu time.Duration) string { return figure(ms(cpu) / float64(len(viewers))) }
+	fmt.Println()
+	printHeading("Tickets of "+e.name,
+		"p50 ms without | added | backend CPU ms without | added | server CPU ms | characters | bytes of heap")
+	fmt.Printf("| %s | %s | %s | %s | %s | %d | %d |\n", figure(plain.median()), figure(live.median()-plain.median()),
+		each(plain.backend), each(live.backend-plain.backend), each(live.server-plain.server), len(tickets[0]), heap)
 	return nil
 }
 
+// requestEach reads some boards, adds that to the costs, and returns their tickets.
+func (e *endpointTrial) requestEach(
+	ctx context.Context, viewers []kanbanViewer, isLive bool, costs *requestCosts,
+) (tickets []string, err error) {
+	serverBefore, _ := treeUsage(e.server.pid)
+	backendBefore, _ := treeUsage(e.backend.pid)
+	for _, v := range viewers {
+		start := time.Now()
+		ticket, err := e.request(ctx, v, isLive)
+		if err != nil {
+			return nil, err
+		}
+		costs.took = append(costs.took, time.Since(start))
+		tickets = append(tickets, ticket)
+	}
+	server, _ := treeUsage(e.server.pid)
+	backend, _ := treeUsage(e.backend.pid)
+	costs.server += server - serverBefore
+	costs.backend += backend - backendBefore
+	return tickets, nil
+}
+
 // request reads a board, and returns its ticket if it asks for one.
-func (e *endpointTrial) request(ctx context.Context, board subscription, isLive bool) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, e.urlOf(board), nil)
+func (e *endpointTrial) request(ctx context.Context, v kanbanViewer, isLive bool) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, e.urlOf(v), nil)
 	if err != nil {
 		return "", err
 	}
@@ -75,22 +106,17 @@ func (e *endpointTrial) request(ctx context.Context, board subscription, isLive 
 	return ticket, err
 }
 
-// heapPerTicket opens a connection for each board, and returns by how much the live heap then grows
-// for each waiting ticket. A connection has the tickets of several boards.
+// heapPerTicket opens a connection for each ticket, and returns by how much the live heap then
+// grows for each waiting ticket. A connection has the tickets of several boards.
 func (e *endpointTrial) heapPerTicket(ctx context.Context, tickets []string) (int, error) {
-	var sockets []*socket
-	for _, board := range e.boards {
-		url, subprotocols, say := e.server.connect(e.server.addr, board)
-		conn, _, err := (&websocket.Dialer{Subprotocols: subprotocols}).DialContext(ctx, url, nil)
+	var pages []*ticketPage
+	for user := range tickets {
+		p, err := e.openPage(ctx, user)
 		if err != nil {
 			return 0, err
 		}
-		defer func() { _ = conn.Close() }()
-		s := &socket{conn: conn}
-		if err := s.send(say[0]); err != nil {
-			return 0, err
-		}
-		sockets = append(sockets, s)
+		defer p.close()
+		pages = append(pages, p)
 	}
 	heapWith := func(count int) (int, error) {
 		err := e.awaitTickets(ctx, count)
@@ -101,10 +127,9 @@ func (e *endpointTrial) heapPerTicket(ctx context.Context, tickets []string) (in
 	if err != nil {
 		return 0, err
 	}
-	count := len(sockets) * ticketsPerConnection
+	count := len(pages) * ticketsPerConnection
 	for n := range count {
-		frame := fmt.Sprintf(`{"type":"subscribe","sid":"%d","ticket":%q}`, n, tickets[n%len(tickets)])
-		if err := sockets[n/ticketsPerConnection].send(frame); err != nil {
+		if _, err := pages[n/ticketsPerConnection].subscribe(tickets[n%len(tickets)]); err != nil {
 			return 0, err
 		}
 	}

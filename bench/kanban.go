@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"reflect"
 	"slices"
@@ -18,33 +19,36 @@ const (
 	longWait = 100 * time.Millisecond
 )
 
+var kanbanNames = flag.String("kanban", "exact,delay,nodes,crowd,restart,joining", "parts of the scenario kanban")
+
+var kanbanTables = strings.Fields("mark workspace person member board list card checklist item comment")
+
 // kanbanRow prints a result of one binary.
 type kanbanRow func(measure, result string)
 
-// kanban measures how exact the signals of live endpoints are, and whom they delay. It acts as the
-// backend and the pages itself, and counts signals for one write at a time.
+// kanbanPart is a measurement on a server of its own.
+type kanbanPart struct {
+	name  string
+	setup setup
+	run   func(context.Context, *ticketPage, kanbanRow) error
+}
+
+// kanban measures how exact and how quick the signals of live endpoints are, and whom they delay.
+// It acts as the backend and the pages itself.
 func kanban(ctx context.Context, _ []target) error {
-	db, err := startPostgresStoreWith(ctx, kanbanSchema)
+	db, err := startStoreWith(ctx, kanbanSchema(kanbanTenants))
 	if err != nil {
 		return err
 	}
 	defer db.stop()
-	printHeading("Live endpoints: a kanban board", "measure | server | result")
+	printHeading("Live endpoints: a kanban board on "+*databaseKind, "measure | server | result")
 	defer fmt.Println()
-	config := configOf("endpoints")
-	unpaced := strings.Replace(config, "limits:\n", "limits:\n  signals_per_second: 1000000\n", 1)
-	for _, part := range []struct {
-		config string
-		run    func(context.Context, *ticketPage, kanbanRow) error
-	}{
-		{unpaced, countKanbanRefetches},
-		{config, measureCrowd},
-		{config, func(ctx context.Context, p *ticketPage, report kanbanRow) error {
-			return measureJoining(ctx, db, p.server, report)
-		}},
-	} {
-		err := eachTrial(ctx, db, setup{config: part.config}, func(t *trial) error {
-			if err := t.server.awaitFollowed(ctx, "mark", "workspace"); err != nil {
+	for _, part := range kanbanPartsOn(db) {
+		if !slices.Contains(strings.Split(*kanbanNames, ","), part.name) {
+			continue
+		}
+		err := eachTrial(ctx, db, part.setup, func(t *trial) error {
+			if err := t.server.awaitFollowed(ctx, kanbanTables...); err != nil {
 				return err
 			}
 			p, err := t.openPage(ctx, 0)
@@ -57,10 +61,30 @@ func kanban(ctx context.Context, _ []target) error {
 			})
 		})
 		if err != nil {
-			return err
+			return fmt.Errorf("%s: %w", part.name, err)
 		}
 	}
 	return nil
+}
+
+// kanbanPartsOn returns the parts that can run on a database.
+func kanbanPartsOn(db store) []kanbanPart {
+	plain := setup{config: configOf("endpoints")}
+	unpaced := setup{config: strings.Replace(plain.config, "limits:\n", "limits:\n  signals_per_second: 1000000\n", 1)}
+	parts := []kanbanPart{{"exact", unpaced, countKanbanRefetches}, {"delay", indexedKanban(), measureDelay}}
+	postgres, isPostgres := db.(*postgresStore)
+	if !isPostgres {
+		return parts
+	}
+	joining := func(ctx context.Context, p *ticketPage, report kanbanRow) error {
+		return measureJoining(ctx, postgres, p.server, report)
+	}
+	return append(parts, []kanbanPart{
+		{"nodes", indexedKanban(), measureDelayAcrossNodes},
+		{"crowd", plain, measureCrowd},
+		{"restart", plain, measureTicketsAfterRestart},
+		{"joining", plain, joining},
+	}...)
 }
 
 // kanbanScreens has each of [kanbanReads] open for the tenant 0.
@@ -75,10 +99,6 @@ func countKanbanRefetches(ctx context.Context, p *ticketPage, report kanbanRow) 
 	s := &kanbanScreens{
 		ticketPage: p, writer: newKanbanWriter(),
 		sids: make([]string, len(kanbanReads)), answers: make([][]record, len(kanbanReads)),
-	}
-	tables := strings.Fields("person member board list card checklist item comment")
-	if err := p.server.awaitFollowed(ctx, tables...); err != nil {
-		return err
 	}
 	writes := 1000
 	if *quick {
@@ -253,6 +273,11 @@ func measureCrowd(ctx context.Context, quiet *ticketPage, report kanbanRow) erro
 // that has written to the table stays open for the first half of that time.
 func measureJoining(ctx context.Context, db *postgresStore, s *syncServer, report kanbanRow) error {
 	const insert = "INSERT INTO event (workspace_id) VALUES (0)"
+	err := db.commit(ctx, sqlOf("CREATE TABLE event (id serial PRIMARY KEY, workspace_id int)"))
+	if err != nil {
+		return err
+	}
+	time.Sleep(settleTime)
 	job, err := db.session(ctx)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 )
 
 // The kanban board has a workspace for each tenant. Ids count from zero, so those of a tenant's
@@ -15,37 +16,70 @@ const (
 	cardsPerTenant  = listsPerTenant * cardsPerList
 )
 
-// kanbanSchema has only the indexes that an ORM creates on PostgreSQL: those of primary keys and
-// unique columns. A fifth of the cards are closed. Only the benchmark uses mark and event.
-var kanbanSchema = fmt.Sprintf(`
+// kanbanSchema has the tables of some tenants, for the database that -database names, with
+// only the indexes that an ORM creates there. A fifth of the cards are closed. Only the benchmark
+// uses the table mark.
+func kanbanSchema(tenants int) string {
+	schema := fmt.Sprintf(`
 CREATE TABLE workspace (
-	id int PRIMARY KEY, slug text NOT NULL UNIQUE, name text, card_counter int NOT NULL DEFAULT 0);
-CREATE TABLE person (id int PRIMARY KEY, name text, last_seen_at timestamptz);
+	id integer PRIMARY KEY, slug varchar(20) NOT NULL UNIQUE, name text,
+	card_counter integer NOT NULL DEFAULT 0);
+CREATE TABLE person (id integer PRIMARY KEY, name text, last_seen_at timestamptz);
 CREATE TABLE member (
-	workspace_id int REFERENCES workspace, person_id int REFERENCES person,
-	PRIMARY KEY (workspace_id, person_id));
-CREATE TABLE board (id int PRIMARY KEY, workspace_id int NOT NULL REFERENCES workspace, name text);
-CREATE TABLE list (id int PRIMARY KEY, board_id int NOT NULL REFERENCES board, name text);
+	workspace_id integer NOT NULL, person_id integer NOT NULL, PRIMARY KEY (workspace_id, person_id),
+	FOREIGN KEY (workspace_id) REFERENCES workspace (id), FOREIGN KEY (person_id) REFERENCES person (id));
+CREATE TABLE board (
+	id integer PRIMARY KEY, workspace_id integer NOT NULL, name text,
+	FOREIGN KEY (workspace_id) REFERENCES workspace (id));
+CREATE TABLE list (
+	id integer PRIMARY KEY, board_id integer NOT NULL, name text,
+	FOREIGN KEY (board_id) REFERENCES board (id));
 CREATE TABLE card (
-	id int PRIMARY KEY, list_id int NOT NULL REFERENCES list, assignee_id int REFERENCES person,
-	title text, description text, position int, closed boolean NOT NULL DEFAULT false);
-CREATE TABLE checklist (id int PRIMARY KEY, card_id int NOT NULL REFERENCES card);
+	id integer PRIMARY KEY, list_id integer NOT NULL, assignee_id integer, title text, description text,
+	position integer, closed boolean NOT NULL DEFAULT false,
+	FOREIGN KEY (list_id) REFERENCES list (id), FOREIGN KEY (assignee_id) REFERENCES person (id));
+CREATE TABLE checklist (
+	id integer PRIMARY KEY, card_id integer NOT NULL, FOREIGN KEY (card_id) REFERENCES card (id));
 CREATE TABLE item (
-	id int PRIMARY KEY, checklist_id int NOT NULL REFERENCES checklist, done boolean NOT NULL);
-CREATE TABLE comment (id int PRIMARY KEY, card_id int NOT NULL REFERENCES card, body text);
-CREATE TABLE mark (id int PRIMARY KEY);
-CREATE TABLE event (id serial PRIMARY KEY, workspace_id int);
-INSERT INTO workspace SELECT n, 'w' || n, 'Workspace' FROM generate_series(0, %[1]d - 1) n;
-INSERT INTO person SELECT n, 'Person ' || n, now() FROM generate_series(0, %[1]d * %[2]d - 1) n;
+	id integer PRIMARY KEY, checklist_id integer NOT NULL, done boolean NOT NULL,
+	FOREIGN KEY (checklist_id) REFERENCES checklist (id));
+CREATE TABLE comment (
+	id integer PRIMARY KEY, card_id integer NOT NULL, body text,
+	FOREIGN KEY (card_id) REFERENCES card (id));
+CREATE TABLE mark (id integer PRIMARY KEY);
+CREATE TABLE numbers AS
+	WITH RECURSIVE up (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM up WHERE n < %[1]d * %[5]d - 1)
+	SELECT n FROM up;
+INSERT INTO workspace SELECT n, 'w' || n, 'Workspace', 0 FROM numbers WHERE n < %[1]d;
+INSERT INTO person SELECT n, 'Person ' || n, CURRENT_TIMESTAMP FROM numbers WHERE n < %[1]d * %[2]d;
 INSERT INTO member SELECT id / %[2]d, id FROM person;
 INSERT INTO board SELECT id, id, 'Board' FROM workspace;
-INSERT INTO list SELECT n, n / %[3]d, 'List' FROM generate_series(0, %[1]d * %[3]d - 1) n;
-INSERT INTO card SELECT n, n / %[4]d, n / %[5]d * %[2]d + n %% %[2]d, 'Card', repeat('Text ', 40), n,
-	n %% 5 = 0 FROM generate_series(0, %[1]d * %[5]d - 1) n;
+INSERT INTO list SELECT n, n / %[3]d, 'List' FROM numbers WHERE n < %[1]d * %[3]d;
+INSERT INTO card SELECT n, n / %[4]d, n / %[5]d * %[2]d + n %% %[2]d, 'Card', '%[6]s', n, n %% 5 = 0
+	FROM numbers;
 INSERT INTO checklist SELECT id, id FROM card;
 INSERT INTO item SELECT id, id, false FROM checklist;
-INSERT INTO comment SELECT id, id, 'Comment' FROM card`,
-	kanbanTenants, peoplePerTenant, listsPerTenant, cardsPerList, cardsPerTenant)
+INSERT INTO comment SELECT id, id, 'Comment' FROM card;
+DROP TABLE numbers`,
+		tenants, peoplePerTenant, listsPerTenant, cardsPerList, cardsPerTenant, strings.Repeat("Text ", 40))
+	if *databaseKind != "mysql" {
+		return schema
+	}
+	const analyze = "; ANALYZE TABLE workspace, person, member, board, list, card, checklist, item, comment"
+	return strings.NewReplacer(" / ", " DIV ", "timestamptz", "datetime").Replace(schema) + analyze
+}
+
+// indexedKanban adds an index on each foreign key, as Django and Rails do.
+func indexedKanban() setup {
+	s := setup{config: configOf("endpoints")}
+	for n, key := range []string{
+		"member (person_id)", "board (workspace_id)", "list (board_id)", "card (list_id)", "card (assignee_id)",
+		"checklist (card_id)", "item (checklist_id)", "comment (card_id)",
+	} {
+		s.prepare = append(s.prepare, sqlOf(fmt.Sprintf("CREATE INDEX key_%d ON %s", n, key)))
+	}
+	return s
+}
 
 const (
 	workspaceName = `SELECT name FROM workspace WHERE slug = $1`
@@ -78,10 +112,13 @@ func newKanbanWriter() *kanbanWriter {
 	return &kanbanWriter{random: rand.New(rand.NewPCG(1, 1)), lastID: 1_000_000}
 }
 
+// lastText returns the text that the last transaction has written, if it has written one.
+func (w *kanbanWriter) lastText() string { return fmt.Sprint("Text ", w.lastID) }
+
 // next returns a transaction of the mix in a tenant.
 func (w *kanbanWriter) next(tenant int) []statement {
 	w.lastID++
-	id, text := w.lastID, fmt.Sprint("Text ", w.lastID)
+	id, text := w.lastID, w.lastText()
 	rowOf := func(perTenant int) int { return tenant*perTenant + w.random.IntN(perTenant) }
 	card, person, list := rowOf(cardsPerTenant), rowOf(peoplePerTenant), rowOf(listsPerTenant)
 	one := func(sql string, args ...any) []statement { return []statement{sqlOf(sql, args...)} }
@@ -89,7 +126,7 @@ func (w *kanbanWriter) next(tenant int) []statement {
 	case percent < 22:
 		return one("INSERT INTO comment VALUES ($1, $2, $3)", id, card, text)
 	case percent < 39:
-		return one("UPDATE person SET last_seen_at = now() WHERE id = $1", person)
+		return one("UPDATE person SET last_seen_at = CURRENT_TIMESTAMP WHERE id = $1", person)
 	case percent < 53:
 		return one("UPDATE card SET description = $2 WHERE id = $1", card, text)
 	case percent < 63:
@@ -111,7 +148,7 @@ func (w *kanbanWriter) next(tenant int) []statement {
 		return one("UPDATE person SET name = $2 WHERE id = $1", person, text)
 	default:
 		return []statement{
-			sqlOf("INSERT INTO person VALUES ($1, $2, now())", id, text),
+			sqlOf("INSERT INTO person VALUES ($1, $2, CURRENT_TIMESTAMP)", id, text),
 			sqlOf("INSERT INTO member VALUES ($1, $2)", tenant, id),
 		}
 	}

@@ -19,6 +19,9 @@ type issuedTicket struct {
 
 // ticketOf registers a statement as a backend does. No write may run beside its read.
 func (s *syncServer) ticketOf(ctx context.Context, st statement) (issued issuedTicket, err error) {
+	if *databaseKind != "postgres" {
+		st.sql = numberedParameter.ReplaceAllString(st.sql, "?")
+	}
 	statements := []record{{"sql": st.sql, "params": st.args}}
 	body, err := json.Marshal(record{"age_ms": 0, "statements": statements})
 	if err != nil {
@@ -60,6 +63,7 @@ func (s *syncServer) awaitFollowed(ctx context.Context, tables ...string) error 
 // ticketPage is a connection that subscribes with tickets. One goroutine uses it.
 type ticketPage struct {
 	*trial
+	issuer    *syncServer // of its tickets
 	socket    *socket
 	sids      int
 	signalled map[string]bool
@@ -71,7 +75,7 @@ func (t *trial) openPage(ctx context.Context, user int) (*ticketPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &ticketPage{trial: t, socket: &socket{conn: conn}, signalled: map[string]bool{}}
+	p := &ticketPage{trial: t, issuer: t.server, socket: &socket{conn: conn}, signalled: map[string]bool{}}
 	return p, p.socket.send(say[0])
 }
 
@@ -85,7 +89,7 @@ func (p *ticketPage) subscribe(ticket string) (sid string, err error) {
 
 // watch subscribes to a read that begins now.
 func (p *ticketPage) watch(ctx context.Context, st statement) (sid string, err error) {
-	issued, err := p.server.ticketOf(ctx, st)
+	issued, err := p.issuer.ticketOf(ctx, st)
 	if err != nil {
 		return "", err
 	}

@@ -38,9 +38,10 @@
 // postgres,mysql. Mix and kinds run beside Zero with -zero. The first eight fail unless every
 // client ends with the rows that the database has. -baseline adds an older binary to the run.
 //
-// The scenario endpoints has the tracker's boards behind a Node backend, and compares live
-// endpoints with polling. It also needs make and npm. Its last part, kanban, needs neither,
-// and runs alone under that name.
+// Live endpoints have a kanban board, and two scenarios.
+//
+//	endpoints  pages beside polling, with a Node backend; it also needs make and npm
+//	kanban     the server's signals, in the parts of -kanban; also with -database
 //
 // A team chat has five queries on each client, and a rule on every table. Its scenarios check the
 // clients' rows too.
@@ -99,7 +100,7 @@ var (
 	which        = flag.String("rivals", "tidewire,history,batched,tidewire-http,portable,kernel,classic,centrifugo,centrifugo-pooled,centrifugo-http,centrifugo-pooled-http,nats", "servers")
 	rounds       = flag.Int("rounds", 3, "rounds of each measurement; the median counts")
 	profile      = flag.String("profile", "", "write profiles of the server to files that start with this name, in backlog and the application scenarios")
-	zeroDir      = flag.String("zero", "", "folder in which @rocicorp/zero@1.11.3 is installed, for the scenarios mix, kinds, chatzero, companyzero and wikizero")
+	zeroDir      = flag.String("zero", "", "folder in which @rocicorp/zero@1.14.0 is installed, for the scenarios mix, kinds, chatzero, companyzero and wikizero")
 	otherBinary  = flag.String("tidewire", "", "a binary that the application scenarios measure instead of this checkout")
 	baseline     = flag.String("baseline", "", "a second binary that the application scenarios measure")
 	databaseKind = flag.String("database", "postgres", "postgres, mysql or sqlite, or a list of them, for the scenarios mix, status, kinds, viewers, open and updates")
@@ -183,7 +184,6 @@ func run(ctx context.Context) error {
 		{"datatable", dataTable},
 		{"policy", evaluatedPolicy},
 		{"endpoints", liveEndpoints},
-		{"endpoints", kanban},
 		{"kanban", kanban},
 	} {
 		if !slices.Contains(strings.Split(*only, ","), s.name) {

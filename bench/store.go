@@ -34,11 +34,22 @@ type databaseWork struct {
 func startStore(ctx context.Context) (store, error) {
 	switch *databaseKind {
 	case "sqlite":
-		return startSQLiteStore(ctx)
+		return startStoreWith(ctx, sqliteBoardSchema())
 	case "mysql":
-		return startMySQLStore(ctx)
+		return startStoreWith(ctx, mysqlBoardSchema())
 	}
 	return startPostgresStore(ctx)
+}
+
+// startStoreWith creates a schema that is written for the database that -database names.
+func startStoreWith(ctx context.Context, schema string) (store, error) {
+	switch *databaseKind {
+	case "sqlite":
+		return startSQLiteStore(ctx, schema)
+	case "mysql":
+		return startMySQLStore(ctx, schema)
+	}
+	return startPostgresStoreWith(ctx, schema)
 }
 
 // asDecoded gives values the types that they have in a decoded frame.

@@ -17,15 +17,16 @@ import (
 // mysqlStore works in a database of its own. MySQL cannot copy one, so each reset loads the rows.
 type mysqlStore struct {
 	addr, name string
+	schema     string
 	pool       *sql.DB
 	conn       *sql.Conn
 }
 
-func startMySQLStore(ctx context.Context) (*mysqlStore, error) {
+func startMySQLStore(ctx context.Context, schema string) (*mysqlStore, error) {
 	if err := buildCurrent(ctx); err != nil {
 		return nil, err
 	}
-	s := &mysqlStore{addr: os.Getenv("TIDEWIRE_TEST_MYSQL"), name: fmt.Sprint("tracker_", os.Getpid())}
+	s := &mysqlStore{addr: os.Getenv("TIDEWIRE_TEST_MYSQL"), name: fmt.Sprint("tracker_", os.Getpid()), schema: schema}
 	if s.addr == "" {
 		return nil, errors.New("-database mysql needs the server of scripts/test-mysql, as in: scripts/test-mysql mysql-8.4 go -C bench run . …")
 	}
@@ -52,8 +53,7 @@ func (s *mysqlStore) reset(ctx context.Context) (string, error) {
 		"CREATE DATABASE " + s.name + " COLLATE utf8mb4_unicode_ci",
 		"USE " + s.name,
 		"SET " + deepRecursion + " sql_mode = 'PIPES_AS_CONCAT,STRICT_ALL_TABLES', foreign_key_checks = 0, sql_log_bin = 0",
-		mysqlBoardSchema(),
-		"ANALYZE TABLE project, person, label, member, issue, issue_label, comment",
+		s.schema,
 		"SET foreign_key_checks = 1, sql_log_bin = 1",
 	}, ";\n"))
 	return "mysql://root@" + s.addr + "/" + s.name, err

@@ -18,7 +18,7 @@ type sqliteStore struct {
 	conn *sqlite3.Conn
 }
 
-func startSQLiteStore(ctx context.Context) (*sqliteStore, error) {
+func startSQLiteStore(ctx context.Context, schema string) (*sqliteStore, error) {
 	if err := buildCurrent(ctx); err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func startSQLiteStore(ctx context.Context) (*sqliteStore, error) {
 	s := &sqliteStore{dir: dir}
 	s.conn, err = sqlite3.Open("file:" + s.template() + "?_pragma=foreign_keys(off)&_pragma=synchronous(off)")
 	if err == nil {
-		err = s.conn.Exec("BEGIN; " + sqliteBoardSchema() + "; ANALYZE; COMMIT")
+		err = s.conn.Exec("BEGIN; " + schema + "; ANALYZE; COMMIT")
 	}
 	if err != nil {
 		s.stop()

@@ -96,7 +96,7 @@ func startZero(ctx context.Context, databaseURL string, queries zeroQuery, setti
 	return s, s.await(ctx, "/")
 }
 
-// zeroProtocol is version 53 of Zero's protocol. A single subscription is to the board.
+// zeroProtocol is version 57 of Zero's protocol. A single subscription is to the board.
 type zeroProtocol struct{}
 
 func (zeroProtocol) connect(addr string, s subscription) (url string, subprotocols, say []string) {
@@ -106,7 +106,7 @@ func (zeroProtocol) connect(addr string, s subscription) (url string, subprotoco
 
 // zeroConnect returns where a new client connects, and the frame that asks for its first queries.
 func zeroConnect(addr string, schema zeroSchema, puts ...string) (url string, subprotocols, say []string) {
-	url = fmt.Sprintf("ws://%s/sync/v53/connect?clientID=c%[2]x&clientGroupID=g%[2]x&baseCookie=&ts=1&lmid=0&wsid=w%[2]x", addr, rand.Uint64())
+	url = fmt.Sprintf("ws://%s/sync/v57/connect?clientID=c%[2]x&clientGroupID=g%[2]x&baseCookie=&ts=1&lmid=0&wsid=w%[2]x", addr, rand.Uint64())
 	const noCredentials = "e30%3D" // "{}" in base64
 	first := fmt.Sprintf(`["initConnection",{"clientSchema":%s,"desiredQueriesPatch":[%s]}]`, schema.encode(), strings.Join(puts, ","))
 	return url, []string{noCredentials}, []string{first}
@@ -134,7 +134,12 @@ func (s zeroSchema) synced(frames [][]byte) (tableRows, error) {
 	type rowKey struct{ table, key string }
 	keyOf := func(table string, r record) rowKey {
 		k := rowKey{table: table}
-		for _, column := range s[table].key {
+		columns := s[table].key
+		if strings.HasPrefix(table, "aggregate:") { // Only the board has a count.
+			k.table = commentCounts
+			columns = []string{"issue_id"}
+		}
+		for _, column := range columns {
 			k.key += fmt.Sprint(r[column], " ")
 		}
 		return k
@@ -219,7 +224,6 @@ func (define zeroQuery) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // zeroBoardQuery defines the board. The three access rules come down to one test of membership.
-// Zero has no counts, so it syncs the comments.
 func zeroBoardQuery(_ string, project, user int) string {
 	membership := zeroRelated("members", "project_id", "member", "project_id", `,"where":`+zeroEquals("person_id", user))
 	where := zeroJoin("and", zeroEquals("project_id", project), zeroExists(membership))
@@ -227,7 +231,7 @@ func zeroBoardQuery(_ string, project, user int) string {
 		zeroRelated("assignee", "assignee_id", "person", "id", ""),
 		zeroRelated("creator", "creator_id", "person", "id", ""),
 		zeroRelated("labels", "id", "issue_label", "issue_id", `,"related":[`+zeroRelated("label", "label_id", "label", "id", "")+"]"),
-		zeroRelated("comments", "id", "comment", "issue_id", ""),
+		zeroCount(zeroRelated("comments", "id", "comment", "issue_id", "")),
 	}, ",")
 	return fmt.Sprintf(`{"table":"issue","where":%s,"orderBy":[["id","desc"]],"related":[%s],"limit":%d}`, where, include, boardLimit)
 }
@@ -249,6 +253,11 @@ func zeroExists(related string) string {
 // zeroRelated returns a subquery. More has its further members, each after a comma.
 func zeroRelated(alias, parentField, table, childField, more string) string {
 	return fmt.Sprintf(`{"correlation":{"parentField":[%q],"childField":[%q]},"subquery":{"table":%q,"alias":%q%s}}`, parentField, childField, table, alias, more)
+}
+
+// zeroCount makes a subquery yield the number of its rows.
+func zeroCount(related string) string {
+	return `{"aggregate":{"fn":"count"},` + strings.TrimPrefix(related, "{")
 }
 
 func zeroText(column, value string) string { return zeroEquals(column, strconv.Quote(value)) }

@@ -2,19 +2,19 @@
 // connection to Tidewire. The standard input has the settings as JSON. Once all screens have their
 // rows, this serves:
 //
-//   GET /fetches  the fetches that have ended since the last call
+//   GET /fetches  the fetches that have ended
 //   GET /N        the rows of screen N
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { environmentManager, QueryClient, QueryObserver } from '@tanstack/query-core'
-import { createClient } from '../../js/dist/index.js'
-import { keepFresh } from '../../js/dist/refetch/index.js'
 
 /** The screens open evenly over this time, which also spreads their polls. */
 const OPENING_MS = 5000
 
-const { port, tidewire, pollMs, screens } = await json(process.stdin)
+const { port, tidewire, dist, pollMs, screens } = await json(process.stdin)
+const { createClient } = await import(`${dist}/index.js`)
+const { keepFresh } = await import(`${dist}/refetch/index.js`)
 const fetches = []
 // On a server, TanStack Query would not poll.
 environmentManager.setIsServer(() => false)
@@ -26,6 +26,7 @@ async function open({ url, token }, screen) {
   const connect = () => createClient({ url: `ws://${tidewire}/v1/socket`, token })
   const { fetch } = pollMs ? globalThis : keepFresh(connect(), queryClient)
   let previous
+  let known = new Set()
 
   async function queryFn() {
     const start = Math.round(1000 * (performance.timeOrigin + performance.now()))
@@ -33,8 +34,10 @@ async function open({ url, token }, screen) {
     if (!response.ok) throw new Error(`${url} has status ${response.status}`)
     const text = await response.text()
     const rows = JSON.parse(text)
-    fetches.push({ screen, start, stamp: Math.max(...rows.map(({ stamp }) => stamp)), changed: text !== previous })
+    const titles = new Set(rows.map(({ title }) => title))
+    fetches.push({ start, changed: text !== previous, titles: [...titles.difference(known)] })
     previous = text
+    known = titles
     return rows
   }
 
@@ -47,5 +50,5 @@ async function open({ url, token }, screen) {
 
 const rowsOf = await Promise.all(screens.map(open))
 createServer(({ url }, response) => {
-  response.end(JSON.stringify(url === '/fetches' ? fetches.splice(0) : rowsOf[url.slice(1)]()))
+  response.end(JSON.stringify(url === '/fetches' ? fetches : rowsOf[url.slice(1)]()))
 }).listen(port, '127.0.0.1')
