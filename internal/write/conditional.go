@@ -28,8 +28,8 @@ import (
 // Whenever the results leave any doubt, and after any error of a constraint or a trigger, the
 // stepwise update decides. So both give the same rejections and errors.
 
-// errStepwise means that nothing was changed, and that the update must be done stepwise.
-var errStepwise = errors.New("the update cannot be conditional")
+// errStepwise means that nothing was changed, and that the write must be done stepwise.
+var errStepwise = errors.New("the write cannot be conditional")
 
 // updateConditionally returns errStepwise, or the outcome of the update.
 func (r *run) updateConditionally(ctx context.Context, check *precheck, key json.RawMessage, columns []int, values []row.Value) (mutation.Record, error) {

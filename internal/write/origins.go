@@ -14,7 +14,7 @@ type origins struct {
 	triggers []sqldialect.Trigger
 	// hasTriggers also counts those that change it only afterwards.
 	hasTriggers bool
-	// perStatement means that an UPDATE fires a trigger or a rewrite rule even if it finds no row.
+	// perStatement means that a trigger or a rewrite rule fires even if the write changes no row.
 	perStatement bool
 }
 
@@ -33,7 +33,7 @@ func (w *Write) readOrigins(ctx context.Context, db sqldialect.Selector, p *plan
 			continue
 		}
 		o.hasTriggers = true
-		o.perStatement = o.perStatement || updates && t.PerStatement
+		o.perStatement = o.perStatement || t.PerStatement
 		if t.ReplacesRow || t.UpdatesTable && w.checksAfterTriggers(p) {
 			o.triggers = append(o.triggers, t)
 		}

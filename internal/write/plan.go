@@ -208,6 +208,8 @@ type run struct {
 	within        *sequence // nil unless the write belongs to a step
 	proposedRow   row.Row   // nil unless the rules have judged it
 	judgedVisible row.Row   // see run.checkMaskedProposal
+
+	pendingInsert *pendingInsert // nil unless an upsert runs its insert beside its update
 }
 
 func (r *run) do(ctx context.Context) (mutation.Record, error) {
@@ -590,6 +592,9 @@ func (r *run) insert(ctx context.Context, columns []int, values []row.Value) (mu
 	check, err := r.propose(ctx, nil, columns, values)
 	if err != nil {
 		return mutation.Record{}, err
+	}
+	if record, err := r.insertConditionally(ctx, check, columns, values); !errors.Is(err, errStepwise) {
+		return record, err
 	}
 	results, failure := r.exec(ctx, check.statements...)
 	if failure != nil && !r.current {

@@ -126,7 +126,8 @@ func (w *Write) compileRulesWith(ctx context.Context, p *plan, catalog query.Cat
 	p.seen, p.ours = compile(byKey, "", w.entity.Visible), compile(byKey, w.rule(), required)
 	_, resultRule := w.resultRule()
 	p.result = p.ours
-	if w.hides() || w.def.Insert == nil && w.inSteps || p.dialect().NoReturning {
+	mayInsertConditionally := w.def.Insert != nil && !w.inSteps
+	if w.hides() || w.def.Insert == nil && w.inSteps || mayInsertConditionally || p.dialect().NoReturning {
 		p.visible = compile("", "", w.entity.Visible)
 	}
 	if w.hides() {

@@ -28,11 +28,12 @@ type sequence struct {
 	tx Tx
 	in input
 	// speculation is tx in the first attempt, and nil in an ordinary transaction.
-	speculation *speculation
-	verified    map[*plan]bool             // the plans whose schema this transaction has checked
-	columns     map[string]json.RawMessage // the values of $step.NAME.column so far
-	records     []mutation.Record
-	result      map[string]any
+	speculation   *speculation
+	verified      map[*plan]bool             // the plans whose schema this transaction has checked
+	columns       map[string]json.RawMessage // the values of $step.NAME.column so far
+	records       []mutation.Record
+	result        map[string]any
+	pendingInsert *pendingInsert // of the upsert that is speculating, or nil
 
 	stepwise   bool // writes outside groups no longer speculate
 	decided    bool // the failure needs no second attempt
@@ -134,12 +135,13 @@ func (q *sequence) begin(r *run) {
 		return
 	}
 	r.within = q
+	r.pendingInsert = q.pendingInsert
 	_, r.speculative = r.tx.(sqltx.Batcher)
 	if r.w.def.Where != "" { // Its response has no rows.
 		r.audience = nil
 	}
-	// The first statements of an upsert's insert must only read, which a check of the schema
-	// ensures.
+	// In a step, the first statements of an upsert's insert must only read, which a check of the
+	// schema ensures.
 	_, besideUpdate := r.tx.(*suspended)
 	if q.verified[r.plan] && !besideUpdate {
 		r.checked = true

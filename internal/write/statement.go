@@ -8,6 +8,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 // orAbort keeps a write from replacing a row that its actor may not change. The clause also
@@ -111,6 +112,13 @@ func (b *builder) bind(v row.Value) string {
 		sql += b.dialect().Cast("timestamptz")
 	}
 	return sql
+}
+
+// verdict adds the arguments of a query, and returns an expression for whether a row meets it.
+func (b *builder) verdict(q *query.Bound) string {
+	condition := q.Condition(b.args, false)
+	b.args = condition.Args
+	return "(" + condition.SQL + ") IS TRUE"
 }
 
 // where names the record by its key.

@@ -83,10 +83,35 @@ func (u upsertion) update(ctx context.Context, tx Tx) (mutation.Record, error) {
 	return u.step.change.runOne(ctx, tx, u.in, nil, u.sequence)
 }
 
+// pendingInsert is the insert of an upsert that does not know yet whether its row exists.
+type pendingInsert struct {
+	probe feed.Select // A conditional insert stores nothing if this selects a row.
+	state insertState
+}
+
+// insertState is how far a conditional insert has come. It goes through the states in order.
+type insertState int
+
+const (
+	insertUnsent insertState = iota // so far, the statements of the insert only read
+	insertSent                      // its batch may store the row
+	insertStored
+)
+
+// advance sets the state. The insert may be nil.
+func (p *pendingInsert) advance(to insertState) {
+	if p != nil {
+		p.state = to
+	}
+}
+
 // speculate takes the round trips of the write that it turns out to be. Its first batch has the
-// first statements of both, and those of the insert only read: see [run.exec].
+// first statements of both. The insert's either only read (see [run.exec]), or are conditional on
+// the row being missing.
 func (u upsertion) speculate(ctx context.Context) (mutation.Record, error) {
 	s := u.speculation
+	u.pendingInsert = &pendingInsert{probe: u.probe}
+	defer func() { u.pendingInsert = nil }()
 	insert := s.suspend(func(tx Tx) (mutation.Record, error) { return u.insert(ctx, tx) })
 	defer insert.abandon()
 	update := s.suspend(func(tx Tx) (mutation.Record, error) { return u.update(ctx, tx) })
@@ -97,10 +122,18 @@ func (u upsertion) speculate(ctx context.Context) (mutation.Record, error) {
 		return mutation.Record{}, err
 	})
 	defer probe.abandon()
-	err := s.round(ctx, []*suspended{insert, update, probe})
+	// The probe precedes the update, whose triggers may give the row another key.
+	order := []*suspended{insert, probe, update}
+	if u.pendingInsert.state == insertSent { // The other two must not find the new row.
+		order = []*suspended{probe, update, insert}
+	}
+	err := s.round(ctx, order)
 	chosen := insert
 	if updated := !update.waiting && update.err == nil; updated || exists {
 		chosen = update
+	}
+	if chosen == update && u.pendingInsert.state == insertStored { // The row lost its key within the batch.
+		return mutation.Record{}, sqltx.ErrUnbatched
 	}
 	for err == nil && chosen.waiting {
 		err = s.round(ctx, []*suspended{chosen})

@@ -76,6 +76,8 @@ type Default struct {
 	Generated, ReadsGenerated bool
 	// Varies means that the stored value may differ from the result of SQL.
 	Varies bool
+	// Partitions means that the column is in the partition key of a PostgreSQL table.
+	Partitions bool
 	// ReplacesNull means that the value may also take the place of a NULL that a statement gives.
 	ReplacesNull bool
 	// Cast is the PostgreSQL type with its modifier. It is empty if the role may not name it.

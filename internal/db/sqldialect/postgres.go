@@ -153,6 +153,7 @@ func mayUpdate(source, table string) bool {
 // postgresDefaults finds the functions of an expression in its parse tree, because pg_depend omits
 // the built-in ones.
 const postgresDefaults = `SELECT json_build_object('Column', a.attname, 'Generated', a.attgenerated <> '', 'Varies', varies,
+		'Partitions', EXISTS (SELECT FROM pg_catalog.pg_partitioned_table WHERE partrelid = a.attrelid AND a.attnum = ANY (partattrs)),
 		'SQL', CASE WHEN NOT varies THEN pg_get_expr(e.tree, a.attrelid) END,
 		'Cast', CASE WHEN has_schema_privilege(t.typnamespace, 'USAGE') THEN format_type(a.atttypid, a.atttypmod) END)::text
 	FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_type t ON t.oid = a.atttypid

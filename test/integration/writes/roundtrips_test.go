@@ -39,6 +39,11 @@ func TestRoundTripsOfUpsertsIncrementsAndLists(t *testing.T) {
 			}
 			marker := func(n int) object { return object{"ticket": 10 + n, "user": "ann", "seen": 1} }
 			atMost("an upsert that inserts", count(markRead, marker), count(tidewire.Write{Entity: "marker", Insert: markRead.Upsert}, marker))
+			if kind == onPostgres {
+				atMost("an upsert that inserts", count(markRead, marker), 2)
+				addItem := tidewire.Write{Entity: "item", Insert: object{"ticket_id": 1, "text": "a"}}
+				atMost("an insert under IN VISIBLE, with a trigger", count(addItem, func(int) object { return object{} }), 2)
+			}
 			update := count(tidewire.Write{Entity: "marker", Update: object{"seen": 2}}, func(int) object { return object{"id": 1} })
 			atMost("an upsert that updates", count(markRead, func(int) object { return marker(-9) }), update)
 			atMost("an increment", count(tidewire.Write{Entity: "marker", Increment: object{"seen": 1}}, func(int) object { return object{"id": 1} }), update)
