@@ -221,6 +221,14 @@ describe.runIf(LONG)('in a long run', () => {
     await hears(bob, 'welcome back')
   })
 
+  it('a member who opens a channel while removed gets it when restored', async () => {
+    const bob = await open(await signIn('bob'))
+    await php(REMOVE)
+    expect(await listen(bob, `private('team.1')`)).toBe('TOPIC_FORBIDDEN')
+    await php(RESTORE)
+    await statusOf(bob, 'private-team.1').toBe('live')
+  })
+
   it('an open tab neither renews a session nor consumes a flash message', async () => {
     const bob = await signIn('bob')
     const lists = await openLists(bob)

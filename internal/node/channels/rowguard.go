@@ -57,6 +57,8 @@ type pass struct {
 	// Owned by the lane.
 	write *rowguard.Hold // nil before the first publication
 	queue *heldQueue     // nil without a barrier, and in standby
+	// denied is what the channel's ordinary guard has rejected. It is nil unless that guard has.
+	denied []access.Action
 
 	mu        sync.Mutex // guards below; taken after the room's mu and before the hub's locks
 	state     passState
@@ -163,8 +165,59 @@ func (p *pass) review() {
 	case answer != nil:
 		s.client.End(s, answer)
 	default:
-		s.client.Say(wire.Reply{Type: wire.TypeGranted, SID: s.sid, Channel: s.name})
+		p.grant()
 	}
+}
+
+// grant tells a client in standby that it may subscribe, now that the row guard allows it. If the
+// ordinary guard has rejected the client, that guard must agree, or the frame would reveal the row.
+func (p *pass) grant() {
+	s := p.sub
+	var err error
+	if p.denied != nil {
+		_, err = s.allow(access.Again(context.Background()), p.denied...)
+	}
+	switch {
+	case err == nil:
+		s.client.Say(wire.Reply{Type: wire.TypeGranted, SID: s.sid, Channel: s.name})
+	case !access.Denied(err):
+		s.client.End(s, err)
+	}
+}
+
+// rejectedByGuard returns the error for a new subscription that the ordinary guard has not allowed.
+// That guard often reads the same membership as the row guard, so a denied user waits in standby
+// for the row. The response does not depend on the row. A guest causes no read.
+func (s *subscription) rejectedByGuard(c wire.Command, o *declared, actions []access.Action, why error) error {
+	if o == nil || !c.Standby || !access.Denied(why) || s.client.Actor().ID == "" {
+		return why
+	}
+	err := s.askRowGuard(c, o)
+	switch {
+	case err != nil && wire.AsError(err).Retry > 0:
+		return err
+	case s.pass == nil, err != nil && !rowguard.Denied(err):
+		return why
+	}
+	s.pass.denied = actions
+	return s.standBy(why)
+}
+
+// revokedByGuard returns the error for a subscription that the ordinary guard denies in a recheck.
+// It is nil if the subscription was in standby already, and stays there.
+func (s *subscription) revokedByGuard(o *declared, actions []access.Action, why error) error {
+	p := s.pass
+	if p == nil || !p.wantsStandby || o != s.declared {
+		return why
+	}
+	defer p.recheck()
+	if p.denied == nil {
+		p.denied = actions
+	}
+	if p.is(standby) {
+		return nil
+	}
+	return s.standBy(why)
 }
 
 // rejected returns the error for the session. If it is the row guard's denial, and the client has
@@ -174,6 +227,12 @@ func (s *subscription) rejected(err error) error {
 	if p == nil || !p.wantsStandby || !rowguard.Denied(err) {
 		return err
 	}
+	return s.standBy(err)
+}
+
+// standBy takes a subscription out of its channel, and returns the error for the session.
+func (s *subscription) standBy(err error) error {
+	p := s.pass
 	p.leave(standby)
 	s.leave(nil)
 	s.forgetMembership()

@@ -90,7 +90,7 @@ func (s *subscription) Begin(c wire.Command) error {
 	}
 	o, err := s.allow(context.Background(), actions...)
 	if err != nil {
-		return err
+		return s.rejectedByGuard(c, o, actions, err)
 	}
 	if c.Presence != nil && !o.Presence {
 		return errNoRoster
@@ -282,12 +282,15 @@ func (s *subscription) Recheck() error {
 	}
 	o, err := s.allow(access.Again(context.Background()), actions...)
 	if access.Denied(err) {
-		return err
+		return s.revokedByGuard(o, actions, err)
 	}
 	if (s.live || s.inStandby()) && o != s.declared {
 		s.adopt(o, err)
 	}
 	s.pass.recheck()
+	if err == nil && s.inStandby() {
+		s.pass.AccessChanged() // The guard may have been all that it waited for.
+	}
 	return err
 }
 

@@ -35,6 +35,8 @@ export class Standby {
     if (!kept) return false
     if (standby) kept._pages.set(page, sid as string)
     page._tell({ ...kept._rejection, type: 'refused', re: 'subscribe', sid, standby })
+    // The channel's ordinary guard may have changed its answer, which the server learns by asking.
+    this.#send({ type: 'subscribe', sid: kept._rejection.sid, channel, standby: true })
     return true
   }
 
