@@ -18,6 +18,9 @@ const (
 	clockLife = 5 * time.Minute
 	// timedLife is for a request that depends on something which no key follows.
 	timedLife = 30 * time.Second
+	// otherReleaseLife is for a ticket of another format. Its refetch may bring another such ticket
+	// for as long as a deployment lasts, so the page polls at this interval.
+	otherReleaseLife = 4 * time.Second
 	// pendingLife is the least for a request with a table that is not described yet. It grows with
 	// the wait, up to timedLife.
 	pendingLife = 250 * time.Millisecond

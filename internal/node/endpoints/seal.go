@@ -22,6 +22,8 @@ import (
 const (
 	// maxTicketLength leaves room for cookies in the 4 KiB that nginx has for a response's headers.
 	maxTicketLength = 1000
+	// maxOpenedLength also admits the longer tickets of the previous release.
+	maxOpenedLength = 2000
 	// maxTicketBytes bounds a ticket before it is compressed.
 	maxTicketBytes = 32 << 10
 )
@@ -103,15 +105,19 @@ func (s *sealer) seal(t *ticket, backendKey string) (sealed string, ok bool) {
 	return sealed, len(sealed) <= maxTicketLength
 }
 
-// open returns the zero ticket for one that it cannot read.
+// open returns a ticket without times for one that it cannot read.
 func (s *sealer) open(sealed string) ticket {
 	encrypted, err := base64.RawURLEncoding.DecodeString(sealed)
-	if err != nil || len(sealed) > maxTicketLength {
+	if err != nil || len(sealed) > maxOpenedLength {
 		return ticket{}
 	}
 	for _, key := range s.digests() {
 		if compressed, err := s.cipherOf(key).Open(nil, nil, encrypted, nil); err == nil {
-			return decodeTicket(decompress(compressed))
+			plain := decompress(compressed)
+			if len(plain) > 0 && plain[0] != ticketFormat {
+				return ticket{isOfOtherRelease: true}
+			}
+			return decodeTicket(plain)
 		}
 	}
 	return ticket{}

@@ -93,6 +93,10 @@ func (s *Service) Do(source.Client, source.Subscription, wire.Command) error {
 func (sub *subscription) Begin(c wire.Command) error {
 	s := sub.service
 	t := s.sealer.open(c.Ticket)
+	if t.isOfOtherRelease {
+		t = s.clock.ticket(0)
+		t.expires = t.issued.add(otherReleaseLife)
+	}
 	sub.bytes = subscriptionBytes * (1 + len(t.ownWrites))
 	for _, w := range t.watches {
 		sub.bytes += hashBytes * len(w.hashes)

@@ -20,6 +20,8 @@ type ticket struct {
 	// ownWrites has what the request itself has written to the tables that it reads. A refetch
 	// writes the same again, so such changes would cause a loop.
 	ownWrites map[row.Name]ownWrite
+	// isOfOtherRelease means that a backend key has sealed it in another format. All else is zero.
+	isOfOtherRelease bool
 }
 
 // watch has the sorted hashes that matter on one path.
