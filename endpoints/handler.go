@@ -67,7 +67,8 @@ func Handler(next http.Handler, opts Options) http.Handler {
 }
 
 // IsRefresh reports whether a page makes a request to stay current. Such a request should neither
-// renew a session nor consume a flash message.
+// renew a session nor consume a flash message. [Handler] drops the cookies that would, but cannot
+// keep the application from saving a session in a store.
 func IsRefresh(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.Header.Get(liveHeader) != ""
 }

@@ -167,6 +167,9 @@ func (w *response) replaceBody(body []byte) {
 
 // send marks the response for caches, and writes what is held.
 func (w *response) send() {
+	if w.live != "" {
+		dropRenewedCookies(w.Header(), w.request)
+	}
 	switch {
 	case !w.isAccepted():
 	case w.live != "":

@@ -19,8 +19,13 @@ func goFixture(args ...string) fixture {
 			must(t, err)
 			return append([]string{string(path[:len(path)-1])}, args...)
 		},
-		onlyPostgres: len(args) > 0,
-		own:          []check{{"stray", pollsBesideAReadWithoutContext}},
+		onlyPostgres:  len(args) > 0,
+		sessionCookie: "session",
+		own: []check{
+			{"stray", pollsBesideAReadWithoutContext},
+			{"renewal", renewsOnlyANewKey},
+			{"cookie-session", keepsASessionInACookie},
+		},
 	}
 }
 

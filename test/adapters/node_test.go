@@ -3,7 +3,9 @@
 package adapters_test
 
 import (
+	"encoding/json"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv"
@@ -19,7 +21,39 @@ var node = fixture{
 		}
 		return []string{program, "testdata/node/app.mjs"}
 	},
+	sessionCookie: "connect.sid",
+	own: []check{
+		{"renewal", renewsOnlyANewKey},
+		{"cookie-session", keepsASessionInACookie},
+		{"store", touchesNoStoredSession},
+		{"token", savesANewToken},
+	},
 }
 
 func TestNode(t *testing.T)      { conform(t, node) }
 func BenchmarkNode(b *testing.B) { measure(b, node) }
+
+func touchesNoStoredSession(t *testing.T, s *site) {
+	jar := cookieJar{}
+	jar.visit(t, s, "/login")
+	key, _, _ := strings.Cut(strings.TrimPrefix(jar[s.sessionCookie], "s%3A"), ".")
+	stored := func() string {
+		var sessions map[string]json.RawMessage
+		must(t, json.Unmarshal([]byte(s.once(t, "/expiries").body), &sessions))
+		return string(sessions[key])
+	}
+	before := stored()
+	equal(t, "the store has an expiry", strings.Contains(before, "expires"), true)
+	jar.visit(t, s, "/own/visit", refresh)
+	equal(t, "the stored session", stored(), before)
+}
+
+// A refresh may bring the first form that a session has seen, and with it a CSRF secret.
+func savesANewToken(t *testing.T, s *site) {
+	for login, path := range map[string]string{"/login": "/own/token", "/cookie/login": "/cookie/token"} {
+		jar := cookieJar{}
+		jar.visit(t, s, login)
+		jar.visit(t, s, path+"?v=first", refresh)
+		equal(t, "the token of "+path, jar.visit(t, s, path+"?v=second").body, "first")
+	}
+}

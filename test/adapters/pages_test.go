@@ -204,3 +204,25 @@ func keepsTheSessionAt(t *testing.T, s *site, path string) {
 	equal(t, "the next page is paused", next.ticket() == "paused", false)
 	equal(t, "a later page has the message", strings.Contains(jar.visit(t, s, path).body, "Welcome"), false)
 }
+
+// renewsOnlyANewKey checks the routes /own/visit, which saves its session, and /own/rotate.
+func renewsOnlyANewKey(t *testing.T, s *site) {
+	jar := cookieJar{}
+	jar.visit(t, s, "/login")
+	for _, header := range []string{refresh, live} {
+		equal(t, header+" renews the cookie", jar.visit(t, s, "/own/visit", header).setsCookie(s.sessionCookie), false)
+	}
+	before := jar[s.sessionCookie]
+	jar.visit(t, s, "/own/rotate", refresh)
+	equal(t, "the key has changed", jar[s.sessionCookie] != before, true)
+}
+
+// keepsASessionInACookie checks the routes below /cookie, whose cookie holds the whole session.
+func keepsASessionInACookie(t *testing.T, s *site) {
+	const path = "/cookie/flash?v=1"
+	jar := cookieJar{}
+	jar.visit(t, s, "/cookie/login", refresh)
+	equal(t, "the cookies that a refresh sets", len(jar.visit(t, s, path, refresh).Cookies()), 0)
+	equal(t, "the next page has the message", strings.Contains(jar.visit(t, s, path).body, "Welcome"), true)
+	equal(t, "a later page has the message", strings.Contains(jar.visit(t, s, path).body, "Welcome"), false)
+}

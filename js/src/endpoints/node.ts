@@ -3,6 +3,7 @@ import { LIVE, type ResponseHeaders } from './headers.js'
 import { intercept } from './intercept.js'
 import { CONDITIONS, type Pages, REFRESH, SCRIPT_PATH } from './pages.js'
 import type { Recording, Witness } from './recording.js'
+import { guardSession } from './sessions.js'
 import { type Adapter, Treatment } from './treatment.js'
 
 type HeaderValue = number | string | readonly string[]
@@ -40,6 +41,7 @@ export function serveNode<T>(
   if (adapter.pages && pathOf(request) === SCRIPT_PATH) return sendScript(adapter.pages, response) as T
   const live = request.headers[LIVE] as string | undefined
   if (live === REFRESH) for (const name of CONDITIONS) Reflect.deleteProperty(request.headers, name)
+  if (live !== undefined) guardSession(request, response)
 
   function serve(recorder: Recording | Witness): T {
     new HeldResponse(request, response, new Treatment(adapter, live, recorder)).install()

@@ -35,6 +35,8 @@ func main() {
 	mux.HandleFunc("/stream", serveStream)
 	mux.HandleFunc("/page/{kind}", servePage)
 	mux.HandleFunc("/skipped/page", servePage)
+	handleScs(mux)
+	handleGorilla(mux)
 	withMember := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if id := r.Header.Get("X-Member"); id != "" {
 			db.query(r.Context(), "SELECT name FROM members WHERE id = ?", number(id))

@@ -1,7 +1,10 @@
 // The fixture of Node: Express, with pg, mysql2 or node:sqlite.
 import { DatabaseSync } from 'node:sqlite'
 import { gzipSync } from 'node:zlib'
+import flash from 'connect-flash'
+import cookieSession from 'cookie-session'
 import express from 'express'
+import session from 'express-session'
 import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { liveEndpoints } from '../../../../js/dist/endpoints/index.js'
@@ -60,6 +63,35 @@ app.use(async (request, _response, next) => {
   const member = request.get('X-Member')
   if (member) await query('SELECT name FROM members WHERE id = $1', [Number(member)])
   next()
+})
+
+// The session is in a store of express-session, or below /cookie in a cookie of cookie-session.
+const store = new session.MemoryStore()
+const [secret, maxAge] = ['the secret of the fixture', 3_600_000]
+const inStore = session({ store, secret, cookie: { maxAge }, rolling: true, resave: false, saveUninitialized: false })
+app.use(['/login', '/page/flash', '/own'], inStore, flash())
+app.use('/cookie', cookieSession({ name: 'in-cookie', secret, maxAge }), flash(), (request, _response, next) => {
+  request.session.seenAt = performance.now()
+  next()
+})
+
+app.get(['/login', '/cookie/login'], (request, response) => {
+  request.flash('info', 'Welcome')
+  response.end()
+})
+
+app.get(['/page/flash', '/cookie/flash'], async (request, response) => {
+  await read(request.query.v)
+  response.send(`<!doctype html><html><head></head><body><p>${request.flash('info')}</p></body></html>`)
+})
+
+app.get('/own/visit', (_request, response) => response.end())
+app.get('/own/rotate', (request, response) => request.session.regenerate(() => response.end()))
+app.get('/expiries', (_request, response) => store.all((_error, sessions) => response.json(sessions)))
+
+app.get(['/own/token', '/cookie/token'], (request, response) => {
+  request.session.token ??= request.query.v
+  response.send(request.session.token)
 })
 
 app.get('/tasks/:by', async (request, response) => {
