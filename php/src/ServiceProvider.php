@@ -35,6 +35,10 @@ class ServiceProvider extends \Illuminate\Support\ServiceProvider
     {
         $this->callAfterResolving(Kernel::class, fn (Kernel $kernel) => $kernel->prependMiddleware(Middleware::class));
         Event::listen(QueryExecuted::class, fn (QueryExecuted $query) => Trace::current()?->record($query));
+        // Livewire 2 has other events.
+        if ($this->app->bound('livewire') && class_exists(\Livewire\EventBus::class)) {
+            (new MountedProperties)->listen();
+        }
         $logouts = [Logout::class, CurrentDeviceLogout::class, OtherDeviceLogout::class];
         Event::listen($logouts, function (object $logout): void {
             $id = $logout->user?->getAuthIdentifier();

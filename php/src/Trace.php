@@ -16,6 +16,7 @@ class Trace
 
     public string $placeholder;
     public bool $hasWrite = false; // Whether any statement is plainly a write.
+    public int $count = 0; // How many statements are recorded, with repetitions.
     public array $afterwards = []; // The keys are the ids of users, so that each is checked once.
     public ?string $database = null; // It is set only on MySQL.
     private int $began;
@@ -40,6 +41,7 @@ class Trace
         if ($this->isSkipped || $this->bytes > self::MAX_BYTES || $this->isOfStore($query)) {
             return;
         }
+        $this->count++;
         $isWrite = preg_match(self::WRITE, $query->sql) === 1;
         $this->hasWrite = $this->hasWrite || $isWrite;
         $bindings = array_values($query->connection->prepareBindings($query->bindings));

@@ -149,9 +149,24 @@ describe('Livewire', () => {
     await change(site)
     await pass(60_000)
     expect(warningsAbout('Livewire component a').flat()).toEqual([
-      expect.stringContaining('the property tasks gets no new rows'),
       expect.stringContaining('the island totals is not refreshed'),
+      expect.stringContaining('the property tasks gets no new rows'),
       expect.stringContaining('wire:ignore'),
+    ])
+  })
+
+  it('names the properties that keep what mount has read, but no field of a form', async () => {
+    const { site, livewire } = await openViews('wire:id="mounted"', () => '<input wire:model="draft.title">')
+    livewire.data = { rows: [[], { s: 'arr' }], draft: [{ title: 'Buy' }, { s: 'arr' }], total: 1, page: 1 }
+    livewire.memo = { tidewireMounted: ['rows', 'draft', 'total'] }
+    const { render } = livewire
+    livewire.render = (id, html) => {
+      livewire.data = { ...livewire.data, total: 2 }
+      render(id, html)
+    }
+    await change(site)
+    expect(warningsAbout('Livewire component mounted').flat()).toEqual([
+      expect.stringContaining('the property rows keeps its value from mount()'),
     ])
   })
 

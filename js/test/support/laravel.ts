@@ -41,6 +41,7 @@ export function fakeLivewire() {
     calls: [] as { method: string }[],
     dialogs: 0,
     data: {},
+    memo: {},
     effects: { html: '' },
     render(id: string, html: string): void {
       const component = [...document.querySelectorAll('*')].find((one) => one.getAttribute('wire:id') === id)
@@ -81,7 +82,7 @@ export function fakeLivewire() {
   }
 
   const wireOf = (id: string, island?: string) => ({
-    __instance: { name: id, effects: livewire.effects, snapshot: { data: livewire.data, memo: {} } },
+    __instance: { name: id, effects: livewire.effects, snapshot: { data: livewire.data, memo: livewire.memo } },
     $island: (name: string) => wireOf(id, name),
     $refresh: () =>
       new Promise<void>((resolve) => {

@@ -30,8 +30,13 @@ export function withholdInput({ snapshot, calls, updates }: Commit, component: E
 
 /** Returns the properties whose fields wait for an action. */
 function deferredPaths(component: Element): string[] {
-  const attributes = [component, ...component.querySelectorAll('*')].flatMap((element) => [...element.attributes])
-  const bindings = attributes.filter(({ name }) => name.startsWith('wire:model'))
+  const bindings = bindingsOf(component)
   const immediate = bindings.filter(({ name }) => IMMEDIATE.test(name)).map(({ value }) => value)
   return bindings.map(({ value }) => value).filter((path) => !immediate.includes(path))
+}
+
+/** Returns the `wire:model` attributes of a component. */
+export function bindingsOf(component: Element): Attr[] {
+  const attributes = [component, ...component.querySelectorAll('*')].flatMap((element) => [...element.attributes])
+  return attributes.filter(({ name }) => name.startsWith('wire:model'))
 }

@@ -25,7 +25,14 @@ export interface Wire {
   readonly __instance: {
     readonly name: string
     readonly effects: { readonly html?: string }
-    readonly snapshot: { readonly data: object; readonly memo: { readonly lazyLoaded?: boolean } }
+    readonly snapshot: {
+      readonly data: Readonly<Record<string, unknown>>
+      readonly memo: {
+        readonly lazyLoaded?: boolean
+        /** The properties that `mount` may have read from the database, by the PHP package. */
+        readonly tidewireMounted?: readonly string[]
+      }
+    }
   }
 }
 

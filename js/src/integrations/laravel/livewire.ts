@@ -8,6 +8,7 @@ import type { Answer } from '../../refetch/answers.js'
 import { NO_TICKET } from '../../refetch/signals.js'
 import { reportMistake } from '../../util/development.js'
 import { islandOf, skippedIslands } from './islands.js'
+import { bindingsOf } from './livewire-input.js'
 import { send, type Target, wireOf } from './livewire-request.js'
 import { COMPONENT, isLost, REGION, reloadPage } from './refresh.js'
 
@@ -52,6 +53,7 @@ export class LivewireParts {
 
   async #refresh(part: Part): Promise<Answer | undefined> {
     const before = ticketsOf(part)
+    const dataBefore = new Map([part, ...innerParts(part)].map(({ component }) => [component, dataOf(component)]))
     const failure = await send([part])
     if (failure && isLost(failure.status)) reloadPage()
     if (failure) return failure
@@ -65,6 +67,7 @@ export class LivewireParts {
       for (const region of regionsOf(part)) region.setAttribute('data-tidewire', NO_TICKET)
       return failure
     }
+    for (const [component, data] of dataBefore) nameKeptProperties(component, data)
     return undefined
   }
 }
@@ -96,18 +99,33 @@ function innerParts(outer: Part): Part[] {
 function nameWhatStays(part: Part, before: readonly (string | null)[]): void {
   const instance = wireOf(part.component)?.__instance
   if (!instance) return
-  const { name, snapshot, effects } = instance
+  const { name, effects } = instance
   const report = (what: string) => reportMistake(`in the Livewire component ${name}, ${what}`)
   if (ticketsOf(part).some((ticket) => ticket !== NO_TICKET && before.includes(ticket))) {
     report('an element with data-tidewire is not refreshed; is it inside wire:ignore?')
   }
-  for (const [property, value] of Object.entries(snapshot.data)) {
-    // A snapshot has each collection of models as a pair, with this mark in its second half.
-    if (value?.[1]?.s !== 'elcln') continue
-    report(`the property ${property} gets no new rows; read them in render() or in a computed property`)
-  }
   const followed = [...part.component.querySelectorAll(REGION)].map((region) => partOf(region)?.island)
   for (const island of skippedIslands(effects.html ?? '')) {
     if (!followed.includes(island)) report(`the island ${island} is not refreshed; put data-tidewire inside it`)
+  }
+}
+
+const dataOf = (component: Element) => wireOf(component)?.__instance.snapshot.data
+
+/** Tells the developer which properties a refresh has not read again. */
+function nameKeptProperties(component: Element, before: ReturnType<typeof dataOf>): void {
+  const instance = wireOf(component)?.__instance
+  if (!instance) return
+  const { data, memo } = instance.snapshot
+  const report = (what: string) =>
+    reportMistake(`in the Livewire component ${instance.name}, ${what} in render() or in a computed property`)
+  // The value of a form's field is meant to stay.
+  const fields = bindingsOf(component).map(({ value }) => value.split('.')[0])
+  for (const [property, value] of Object.entries(data)) {
+    // A snapshot has each collection of models as a pair, with this mark in its second half.
+    if (Object(value)[1]?.s === 'elcln') report(`the property ${property} gets no new rows; read them`)
+    if (!memo.tidewireMounted?.includes(property) || fields.includes(property)) continue
+    const isKept = JSON.stringify(value) === JSON.stringify(before?.[property])
+    if (isKept) report(`the property ${property} keeps its value from mount(); if that is from the database, read it`)
   }
 }
