@@ -31,7 +31,7 @@
 //	tables   starting with 1,000 tables
 //	start    memory and CPU of a start with a generated configuration, and with ten times that
 //	pgbench  a declared update beside the same UPDATE from pgbench
-//	updates  that declared update alone, under a membership rule
+//	updates  that declared update alone, under a membership rule, and inserts from 2 ms away
 //	policy   a stranger's new membership, with 1,000 subscribers under an evaluated policy
 //
 // The first five and updates also run with -database sqlite or mysql, or with a list such as

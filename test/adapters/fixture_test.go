@@ -43,6 +43,8 @@ type fixture struct {
 	onlyPostgres bool
 	// sessionCookie names the session's cookie. Empty declares that the framework has no sessions.
 	sessionCookie string
+	// savesForJSON declares that only a page's refresh leaves the session alone.
+	savesForJSON bool
 	// If sessions are in the database, ageSessions is a statement that makes them older but leaves
 	// them valid, and sessionTimes is a query of the column that it changes.
 	ageSessions, sessionTimes string

@@ -22,6 +22,7 @@ var node = fixture{
 		return []string{program, "testdata/node/app.mjs"}
 	},
 	sessionCookie: "connect.sid",
+	savesForJSON:  true,
 	own: []check{
 		{"renewal", renewsOnlyANewKey},
 		{"cookie-session", keepsASessionInACookie},

@@ -191,7 +191,11 @@ func keepsTheSessionAt(t *testing.T, s *site, path string) {
 		times = func() string { return strings.Join(slices.Sorted(slices.Values(s.db.Column(s.sessionTimes))), ",") }
 	}
 	before := times()
-	for _, header := range []string{refresh, live} {
+	headers := []string{refresh, live}
+	if s.savesForJSON {
+		headers = []string{refresh}
+	}
+	for _, header := range headers {
 		got := jar.visit(t, s, path, header)
 		equal(t, header+" renews the cookie", got.setsCookie(s.sessionCookie), false)
 		equal(t, "the sessions' times after "+header, times(), before)
@@ -209,9 +213,9 @@ func keepsTheSessionAt(t *testing.T, s *site, path string) {
 func renewsOnlyANewKey(t *testing.T, s *site) {
 	jar := cookieJar{}
 	jar.visit(t, s, "/login")
-	for _, header := range []string{refresh, live} {
-		equal(t, header+" renews the cookie", jar.visit(t, s, "/own/visit", header).setsCookie(s.sessionCookie), false)
-	}
+	renews := func(header string) bool { return jar.visit(t, s, "/own/visit", header).setsCookie(s.sessionCookie) }
+	equal(t, "a refresh renews the cookie", renews(refresh), false)
+	equal(t, "a request for JSON renews the cookie", renews(live), s.savesForJSON)
 	before := jar[s.sessionCookie]
 	jar.visit(t, s, "/own/rotate", refresh)
 	equal(t, "the key has changed", jar[s.sessionCookie] != before, true)

@@ -40,8 +40,11 @@ export function serveNode<T>(
   // The result of a handler means nothing to `node:http`, and a framework only waits for it.
   if (adapter.pages && pathOf(request) === SCRIPT_PATH) return sendScript(adapter.pages, response) as T
   const live = request.headers[LIVE] as string | undefined
-  if (live === REFRESH) for (const name of CONDITIONS) Reflect.deleteProperty(request.headers, name)
-  if (live !== undefined) guardSession(request, response)
+  if (live === REFRESH) {
+    for (const name of CONDITIONS) Reflect.deleteProperty(request.headers, name)
+    // A request for JSON may be the user's own, whose changes to the session must not be lost.
+    guardSession(request, response)
+  }
 
   function serve(recorder: Recording | Witness): T {
     new HeldResponse(request, response, new Treatment(adapter, live, recorder)).install()

@@ -1,4 +1,4 @@
-// Keeps a live request from renewing a session of express-session or cookie-session, and from
+// Keeps a page's refresh from renewing a session of express-session or cookie-session, and from
 // consuming its flash messages. The session is saved only if the request has put a new text into
 // it, such as a rotated token or a CSRF secret, without which the user's next request would fail.
 import { Buffer } from 'node:buffer'
@@ -9,7 +9,7 @@ import type { IncomingRequest, OutgoingResponse } from './node.js'
 const VOLATILE_KEYS = ['cookie', 'flash']
 const ISO_TIME = /^\d{4}-\d\d-\d\dT/
 
-const liveRequests = new WeakSet<object>()
+const refreshes = new WeakSet<object>()
 const guardedStores = new WeakSet<object>()
 
 /** The part of express-session's store that is read. */
@@ -17,10 +17,10 @@ interface Store {
   get(id: unknown, callback: (error: unknown, session: unknown) => void): void
 }
 
-/** Guards the session that a live request has, or that later middleware gives it. */
+/** Guards the session that a refresh has, or that later middleware gives it. */
 export function guardSession(request: IncomingRequest, response: OutgoingResponse): void {
-  if (!request.headers.cookie || liveRequests.has(request)) return
-  liveRequests.add(request)
+  if (!request.headers.cookie || refreshes.has(request)) return
+  refreshes.add(request)
   let store: Store | undefined
   function setStore(next: Store | undefined): void {
     store = next
@@ -36,20 +36,20 @@ export function guardSession(request: IncomingRequest, response: OutgoingRespons
   })
 }
 
-/** Makes a store, which all requests share, ignore the renewals of live requests. */
+/** Makes a store, which all requests share, ignore the renewals of refreshes. */
 function guardStore(store: Store): void {
   if (guardedStores.has(store)) return
   guardedStores.add(store)
-  const isLive = (session: unknown) => liveRequests.has(Object(session).req)
+  const isOfRefresh = (session: unknown) => refreshes.has(Object(session).req)
   const skip = (callback: unknown) => queueMicrotask(() => (callback as Call | undefined)?.())
 
   intercept(store, 'touch', (touch, args) => {
     const [, session, callback] = args
-    return isLive(session) ? skip(callback) : touch(...args)
+    return isOfRefresh(session) ? skip(callback) : touch(...args)
   })
   intercept(store, 'set', (set, args) => {
     const [id, session, callback] = args
-    if (!isLive(session)) return set(...args)
+    if (!isOfRefresh(session)) return set(...args)
     return store.get(id, (_error, stored) => (stored && !hasNewText(session, stored) ? skip(callback) : set(...args)))
   })
 }

@@ -4,8 +4,8 @@
 // HTML is compared with that copy, and only the differences are made on the twins. For example, a
 // menu that a script has opened stays open, because the server has not changed its class.
 //
-// The copy too gets only the differences. In Chromium, each insertion into a document takes time for
-// each of its forms, so rebuilding a table with a form in each row would take quadratic time.
+// The copy too gets only the differences. In Chromium, each insertion into a document takes time
+// for each of its forms, so rebuilding a table with a form in each row would take quadratic time.
 import { acceptValues, editedScopes, watchEdits } from './edits.js'
 import { undo } from './loading.js'
 import { childrenOf, FLASH, matchChildren, strandsTick, unmovedOf } from './match.js'
