@@ -131,7 +131,7 @@ func (o opening) open(ctx context.Context, e *Engine) (*Entry, error) {
 		return nil, err
 	}
 	if en == nil {
-		bound, err := p.q.Bind(o.input)
+		bound, err := p.q.BindShared(o.input)
 		if err != nil {
 			return nil, err
 		}

@@ -174,7 +174,7 @@ func (e *Engine) replan(t *table, def *row.Table) {
 				lost = append(lost, casualty{en, ErrRedeclared})
 				continue
 			}
-			bound, err := p.q.Bind(query.Input{Text: en.ident.text, Hash: en.bound.Input.Hash})
+			bound, err := p.q.BindShared(query.Input{Text: en.ident.text, Hash: en.bound.Input.Hash})
 			if err != nil {
 				lost = append(lost, casualty{en, fmt.Errorf("%w: %s: %w", ErrRefused, en.ident.t.def.Name, err)})
 				continue

@@ -40,7 +40,7 @@ func (aggregated) load(ctx context.Context, r *reads, s feed.Snapshot, b *readBa
 	bounds := make([]*query.Bound, len(b.questions))
 	for i, question := range b.questions {
 		rd := question.readings[0]
-		bound, err := aggregation.Counted.Bind(rd.bound.Input)
+		bound, err := aggregation.Counted.BindShared(rd.bound.Input)
 		if err != nil {
 			return failTogether(b.readings(), err)
 		}

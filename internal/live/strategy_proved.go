@@ -80,7 +80,8 @@ func (rd *reading) ownBound() *query.Bound {
 	if !rd.counts() {
 		return rd.boundFor(own)
 	}
-	bound, _ := own.Bind(rd.bound.Input) // The totals have the same conditions, and have accepted it.
+	// The totals have the same conditions, and have accepted the input.
+	bound, _ := own.BindShared(rd.bound.Input)
 	if rd.guarded {
 		return bound.Guarded()
 	}

@@ -172,7 +172,7 @@ func (e *Engine) joinShared(v *viewer, p *plan) (*sharedResult, error) {
 
 func (e *Engine) newSharedLocked(id ident, whole *plan) (*sharedResult, error) {
 	p := whole.sharing.plan
-	bound, err := p.q.Bind(query.Input{Text: id.text})
+	bound, err := p.q.BindShared(query.Input{Text: id.text})
 	if err != nil {
 		return nil, fmt.Errorf("binding the shared result: %w", err)
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -181,8 +180,6 @@ type Query struct {
 	dnf    [][]*node // the predicate in disjunctive normal form; nil if that would be too large
 	order  []row.OrderKey
 	params []param // by name
-	// firstBound lends later bounds the parts that their inputs leave the same. It may be nil.
-	firstBound *atomic.Pointer[bound]
 
 	orders map[string][]row.OrderKey // by name; the default has none
 	offer  offer

@@ -82,50 +82,6 @@ type likeTest struct {
 // Bind gives a query its parameters. If the predicate cannot use the input, the error wraps
 // [ErrInput].
 func (q *Query) Bind(in Input) (*Bound, error) {
-	b, err := q.bind(in)
-	if err == nil {
-		b.shareParts()
-	}
-	return b, err
-}
-
-// shareParts replaces the parts of a new bound that equal those of the query's first. Results keep
-// a dozen bounds each, and most of a rule is the same for every actor.
-func (b *Bound) shareParts() {
-	first := b.Query.firstBound
-	if first == nil {
-		return
-	}
-	if known := first.Load(); known != nil {
-		b.where = b.where.sharing(known)
-	} else {
-		first.Store(b.where)
-	}
-}
-
-// sharing returns other if it equals b, and else b with other's equal parts. Either may be nil.
-func (b *bound) sharing(other *bound) *bound {
-	if b == nil || other == nil || b.boundTest != other.boundTest || len(b.kids) != len(other.kids) {
-		return b
-	}
-	for i, kid := range b.kids {
-		b.kids[i] = kid.sharing(other.kids[i])
-	}
-	if (b.sub == nil) != (other.sub == nil) {
-		return b
-	}
-	if b.sub != nil {
-		b.sub.where = b.sub.where.sharing(other.sub.where)
-		b.sub.link = b.sub.link.sharing(other.sub.link)
-		return b
-	}
-	if slices.Equal(b.kids, other.kids) && slices.Equal(b.list, other.list) {
-		return other
-	}
-	return b
-}
-
-func (q *Query) bind(in Input) (*Bound, error) {
 	b := &Bound{Query: q, Input: in}
 	values, err := in.values()
 	if err != nil {
@@ -148,6 +104,7 @@ func (q *Query) bind(in Input) (*Bound, error) {
 
 func (in values) bind(n *node) (b *bound, err error) {
 	b = &bound{boundTest: boundTest{op: n.op, exact: n.exact, bare: n.bare, collate: n.collate, col: n.col, col2: n.col2, clock: n.clock}}
+	b.kids = slices.Grow(b.kids, len(n.kids))
 	for _, kid := range n.kids {
 		k, err := in.bind(kid)
 		if err != nil {
@@ -259,6 +216,7 @@ func (in values) bindList(n *node, b *bound) error {
 
 // setList gives an IN or NOT IN its values.
 func (b *bound) setList(values []row.Value) {
+	b.list = slices.Grow(b.list, len(values))
 	for _, v := range values {
 		if v.IsNull() {
 			b.null = true

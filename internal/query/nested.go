@@ -119,7 +119,7 @@ func (n *Nested) ArgsFor(m Many, parent row.Row) (args []any, ok bool) {
 
 // BindAll returns a query that the related rows of all the parents match.
 func (n *Nested) BindAll(root *Bound, parents []row.Row) (*Bound, error) {
-	b, err := n.all.Bind(n.input(root, func(text []byte, col int, t row.Type) []byte {
+	b, err := n.all.BindShared(n.input(root, func(text []byte, col int, t row.Type) []byte {
 		text = append(text, '[')
 		for i, parent := range parents {
 			text = row.AppendJSON(append(text, ","[:min(i, 1)]...), t, n.joinedValue(parent, col))

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
@@ -77,7 +76,6 @@ type scope struct {
 func (q *Query) addSource(t *row.Table) *source {
 	s := &source{table: t, index: len(q.sources), base: len(q.terms)}
 	if s.index == 0 {
-		q.firstBound = new(atomic.Pointer[bound])
 		q.inUnions = true
 	}
 	q.sources = append(q.sources, s)

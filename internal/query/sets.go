@@ -67,15 +67,16 @@ func (s *Sets) Route() (*Bound, error) {
 	return s.Bind(s.bound.Query.route)
 }
 
-// Bind binds the query of a watch. Earlier watches that are not loaded do not narrow it.
+// Bind binds the query of a watch, as [Query.BindShared] does. Earlier watches that are not loaded
+// do not narrow it.
 func (s *Sets) Bind(w *Watch) (*Bound, error) {
-	b, err := w.Query.bind(s.bound.Input)
+	b, err := w.Query.Bind(s.bound.Input)
 	if err != nil {
 		return nil, err
 	}
 	b.guarded = s.bound.guarded
 	s.fillLists(w, w.Query.where, b.where)
-	b.shareParts()
+	b.where, _ = b.where.shared()
 	return b, nil
 }
 

@@ -23,7 +23,7 @@ func NewChecks(rules []*query.Query, in query.Input, like *depend.Tracker) (Chec
 		if rule == nil {
 			continue
 		}
-		bound, err := rule.Bind(in)
+		bound, err := rule.BindShared(in)
 		if err != nil {
 			return nil, err
 		}

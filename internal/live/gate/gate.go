@@ -52,7 +52,7 @@ type Gate struct {
 
 // New returns a gate for [Load]. owner becomes that of its tracker.
 func New(owner any, split *query.Split, in query.Input) (*Gate, error) {
-	bound, err := split.Gate.Bind(in)
+	bound, err := split.Gate.BindShared(in)
 	if err != nil {
 		return nil, err
 	}
