@@ -303,10 +303,10 @@ func (q *Query) keyAccess(choices []choice) Access {
 		a.Foldings[i] = c.folding
 		a.Columns = append(a.Columns, c.column)
 		collation := q.Table.Columns[c.column].Type.Collation
-		var next [][]row.Value
+		next := make([][]row.Value, 0, len(a.Keys)*len(c.values))
 		for _, key := range a.Keys {
 			for _, v := range c.values {
-				next = append(next, append(slices.Clone(key), row.Canonical(v, collation)))
+				next = append(next, append(slices.Clip(key), row.Canonical(v, collation)))
 			}
 		}
 		a.Keys = next

@@ -44,12 +44,24 @@ type Input struct {
 // values are the parameters of an [Input].
 type values map[string]json.RawMessage
 
+// values is small enough to be inlined, so the map can stay on the caller's stack.
 func (in Input) values() (values, error) {
-	v, err := object([]byte(in.Text), math.MaxInt)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInput, err)
+	v := values{}
+	return v, v.read(in.Text)
+}
+
+// read fills empty values from the text of an [Input].
+func (in values) read(text string) error {
+	if in.readPlain([]byte(text)) {
+		return nil
 	}
-	return v, nil
+	clear(in)
+	members, err := object([]byte(text), math.MaxInt)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrInput, err)
+	}
+	maps.Copy(in, members)
+	return nil
 }
 
 // Params returns the names of the parameters of the query.
@@ -183,7 +195,7 @@ func Object(raw json.RawMessage) (map[string]json.RawMessage, error) { return ob
 // object reads the members of a JSON object, which may share the memory of raw. It refuses more
 // than most of them, and repeated names.
 func object(raw json.RawMessage, most int) (map[string]json.RawMessage, error) {
-	if members, ok := plainMembers(raw); ok && len(members) <= most {
+	if members := (values{}); members.readPlain(raw) && len(members) <= most {
 		return members, nil
 	}
 	out := map[string]json.RawMessage{}

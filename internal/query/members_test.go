@@ -13,14 +13,28 @@ func FuzzPlainMembersAgreeWithTheDecoder(f *testing.F) {
 	} {
 		f.Add([]byte(text))
 	}
-	if _, ok := plainMembers([]byte(`{"actor.id":7,"p":["a"]}`)); !ok {
+	if !(values{}).readPlain([]byte(`{"actor.id":7,"p":["a"]}`)) {
 		f.Error("a canonical input is not plain")
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		got, ok := plainMembers(text)
+		got := values{}
+		ok := got.readPlain(text)
 		want, err := object(text, math.MaxInt)
 		if ok && (err != nil || !reflect.DeepEqual(got, values(want))) {
-			t.Errorf("plainMembers(%s) = %s, want %s (%v)", text, got, want, err)
+			t.Errorf("readPlain(%s) = %s, want %s (%v)", text, got, want, err)
 		}
 	})
+}
+
+func TestReadingAnInputAllocatesNoMap(t *testing.T) {
+	in := Input{Text: `{"actor.id":7}`}
+	allocations := testing.AllocsPerRun(100, func() {
+		if v, err := in.values(); err != nil || string(v["actor.id"]) != "7" {
+			t.Error("the input was misread")
+		}
+	})
+	const most = 2 // the text and the name
+	if allocations > most {
+		t.Errorf("%v allocations, want at most %d", allocations, most)
+	}
 }
