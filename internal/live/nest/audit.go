@@ -112,20 +112,18 @@ type Difference struct{ Query, Include string }
 func (s *Store) Compare(d *Draft, since []*feed.Tx) (map[Difference]int, []*Lease) {
 	d.catchUp(since)
 	found := map[Difference]int{}
-	for _, inc := range d.store.includes {
-		for _, read := range inc.allCells() {
-			c := s.counterpart(read)
-			if c == nil || !c.comparable() || !read.comparable() || read.presumed {
-				continue
-			}
-			s.enqueue(c, false)
-			if c.agreesWith(read) {
-				continue
-			}
-			s.markStale(c)
-			if root := c.rootQuery(); root != nil && changesOnlyByWrites(root) {
-				found[Difference{root.Definition.Name, inc.Name}]++
-			}
+	for read := range d.store.queued() {
+		c := s.counterpart(read)
+		if c == nil || !c.comparable() || !read.comparable() || read.presumed {
+			continue
+		}
+		s.enqueue(c, false)
+		if c.agreesWith(read) {
+			continue
+		}
+		s.markStale(c)
+		if root := c.rootQuery(); root != nil && changesOnlyByWrites(root) {
+			found[Difference{root.Definition.Name, read.nested().Name}]++
 		}
 	}
 	return found, s.endStep()

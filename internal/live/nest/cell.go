@@ -103,7 +103,9 @@ func (s *Store) newCell(l *level, key row.Value, parent row.Row) *cell {
 		c.group.total = row.IntValue(0)
 	}
 	l.cells.put(c)
-	l.include.byLink.add(l.include.linkOfParent(parent), c)
+	if !s.unindexed {
+		l.include.byLink.add(l.include.linkOfParent(parent), c)
+	}
 	c.round = s.round
 	s.verified.push(c)
 	s.cells++
@@ -175,8 +177,10 @@ func (s *Store) insertMember(c *cell, at int, m *member) {
 		c.copyRows()
 	}
 	g.rows = slices.Insert(g.rows, at, m)
-	bytes := l.include.indexMember(m.key, c)
-	s.ledger.Hold(m.row, bytes)
+	if !s.unindexed {
+		bytes := l.include.indexMember(m.key, c)
+		s.ledger.Hold(m.row, bytes)
+	}
 	for _, lower := range m.below {
 		if lower != nil {
 			lower.cell.uppers.add(c)
@@ -209,8 +213,10 @@ func (s *Store) deleteMembers(c *cell) {
 // unindex undoes what insertMember has done outside the group.
 func (s *Store) unindex(c *cell, m *member) {
 	l := c.level
-	bytes := l.include.unindexMember(m.key, c)
-	s.ledger.Release(m.row, bytes)
+	if !s.unindexed {
+		bytes := l.include.unindexMember(m.key, c)
+		s.ledger.Release(m.row, bytes)
+	}
 	for _, lower := range m.below {
 		if lower != nil {
 			lower.cell.uppers.remove(c)

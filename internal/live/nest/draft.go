@@ -35,7 +35,30 @@ type Draft struct {
 func NewDraft(limits Limits) *Draft {
 	d := &Draft{store: NewStore(limits, nil, nil), began: time.Now()}
 	d.store.draft = d
+	d.store.unindexed = true
 	return d
+}
+
+// index builds the indexes that lead a change to the draft's cells and scopes. A draft that gets no
+// transaction needs none, so its cells are indexed only once, by the store that adopts them.
+func (d *Draft) index() {
+	s := d.store
+	if !s.unindexed {
+		return
+	}
+	s.unindexed = false
+	for c := range s.queued() {
+		inc := c.level.include
+		inc.byLink.add(inc.linkOfParent(c.parent), c)
+		for _, m := range c.group.rows {
+			inc.indexMember(m.key, c)
+		}
+	}
+	for _, sc := range d.scopes {
+		if sc.holders > 0 {
+			s.router.Add(sc.tracker)
+		}
+	}
 }
 
 // Adopt takes over the cells of a draft, and gives each of its requests a lease. since are all
@@ -46,11 +69,10 @@ func NewDraft(limits Limits) *Draft {
 // from there to the present.
 func (s *Store) Adopt(d *Draft, since []*feed.Tx) []*Lease {
 	d.catchUp(since)
-	a := adoption{store: s, draft: d, cells: map[*cell]*cell{}, levels: map[*level]*level{}, scopes: map[*scope]*scope{}}
-	for _, inc := range d.store.includes {
-		for _, c := range inc.allCells() {
-			a.adopt(c)
-		}
+	a := adoption{store: s, draft: d, levels: map[*level]*level{}, scopes: map[*scope]*scope{}}
+	a.cells = make(map[*cell]*cell, d.store.cells)
+	for c := range d.store.queued() {
+		a.adopt(c)
 	}
 	// New leases are made once the groups are published, and nothing is freed before that.
 	touched := s.publishEdited()
@@ -66,6 +88,7 @@ func (s *Store) Adopt(d *Draft, since []*feed.Tx) []*Lease {
 // catchUp applies the transactions that the draft's snapshot or its borrowed rows lack.
 func (d *Draft) catchUp(since []*feed.Tx) {
 	for _, tx := range since {
+		d.index()
 		if !d.fence.Includes(tx) {
 			d.store.Begin(tx)
 			d.store.Commit()
@@ -145,7 +168,7 @@ func (a *adoption) adopt(from *cell) *cell {
 		return c
 	}
 	s.deleteMembers(c)
-	c.group.rows = make([]*member, 0, len(rows))
+	c.group.rows = rows[:0] // Each row is inserted where it is.
 	for i, m := range rows {
 		s.insertMember(c, i, m)
 	}
@@ -213,7 +236,7 @@ func (a *adoption) scope(from *scope, l *level) *scope {
 	case l.scope != nil && (!from.hasInnerRows() || from.equals(l.scope)):
 		a.scopes[from] = l.scope
 	default:
-		a.draft.store.router.Remove(from.tracker)
+		a.draft.store.unroute(from)
 		sc := &scope{level: l, tracker: from.tracker, sets: from.sets, loaded: from.loaded}
 		sc.tracker.Owner = sc
 		if lender := a.store.router.Lender(); lender != nil {

@@ -223,7 +223,8 @@ func (l *level) root() *query.Bound { return &query.Bound{Input: query.Input{Tex
 // pairs returns the level's condition on a related row and its parent, or nil if it has none.
 func (l *level) pairs() *query.Bound {
 	if paired := l.include.Paired; l.paired == nil && paired != nil {
-		l.paired, _ = paired.Query.Bind(query.Input{Text: l.input}) // A bound for one parent fails too.
+		// If this fails, so does the bound for one parent.
+		l.paired, _ = paired.Query.BindShared(query.Input{Text: l.input})
 	}
 	return l.paired
 }
@@ -283,14 +284,21 @@ func (s *Store) replaceScope(field **scope, next *scope) {
 	*field = next
 	if next != nil {
 		next.holders++
-		if next.holders == 1 {
+		if next.holders == 1 && !s.unindexed {
 			s.router.Add(next.tracker)
 		}
 	}
 	if previous != nil {
 		previous.holders--
 		if previous.holders == 0 {
-			s.router.Remove(previous.tracker)
+			s.unroute(previous)
 		}
+	}
+}
+
+// unroute takes a scope off the feed.
+func (s *Store) unroute(sc *scope) {
+	if !s.unindexed {
+		s.router.Remove(sc.tracker)
 	}
 }

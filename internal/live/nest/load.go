@@ -74,6 +74,7 @@ func (d *Draft) Load(ctx context.Context, s feed.Snapshot, requests []*Request) 
 	d.requests = requests
 	if d.Private != nil { // Its cells stay where they are: see [Tree.PrivateBytes].
 		d.store.ledger = &held.Ledger{}
+		d.index()
 	}
 	d.fence = s.Fence()
 	q := requests[0].bound.Query

@@ -1,5 +1,7 @@
 package nest
 
+import "iter"
+
 // queue is a list of cells in the order in which audits take them. The zero value is empty.
 type queue struct{ first, last *cell }
 
@@ -16,6 +18,19 @@ func (s *Store) queueOf(c *cell) *queue {
 		return &s.presumed
 	}
 	return &s.verified
+}
+
+// queued yields all cells of the store. None may change its queue meanwhile.
+func (s *Store) queued() iter.Seq[*cell] {
+	return func(yield func(*cell) bool) {
+		for _, q := range []queue{s.verified, s.presumed} {
+			for c := q.first; c != nil; c = c.next {
+				if !yield(c) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // enqueue moves a cell to the end of the queue of presumed cells, or to that of the others.

@@ -66,6 +66,8 @@ type Store struct {
 	ledger   *held.Ledger // nil in a draft that will be adopted
 	// draft is set in the store of a draft, which frees nothing.
 	draft *Draft
+	// unindexed means that no change can be applied yet: see [Draft.index].
+	unindexed bool
 
 	// The queues of cells for an [Audit], and the number of its round.
 	presumed, verified queue
