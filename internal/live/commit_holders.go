@@ -2,6 +2,7 @@ package live
 
 import (
 	"bytes"
+	"hash/maphash"
 	"maps"
 	"slices"
 	"sync"
@@ -15,11 +16,20 @@ import (
 //
 // The feed runs ahead of the workers, so an entry holds a key once for its window and once for each
 // queued change that may add the row. An entry that is being read may turn out to hold any key.
+//
+// Keys are filed by their hash, which takes a quarter of their size. A collision only adds an entry
+// that may hold a key, and images are shared only if their rows are equal.
 type holders struct {
 	mu      sync.Mutex // guards below; no other lock is taken under it
-	rows    map[row.Value]*heldRow
+	rows    map[keyHash]*heldRow
 	reading map[*Entry]struct{}
 }
+
+type keyHash uint64
+
+var keySeed = maphash.MakeSeed()
+
+func hashOfKey(key row.Value) keyHash { return keyHash(maphash.Comparable(keySeed, key)) }
 
 // heldRow is the multiset of the entries that hold one key.
 type heldRow struct {
@@ -31,13 +41,14 @@ type heldRow struct {
 const fewHolders = 32
 
 func (h *holders) addLocked(en *Entry, key row.Value) *heldRow {
-	r := h.rows[key]
+	hash := hashOfKey(key)
+	r := h.rows[hash]
 	if r == nil {
 		if h.rows == nil {
-			h.rows = map[row.Value]*heldRow{}
+			h.rows = map[keyHash]*heldRow{}
 		}
 		r = &heldRow{}
-		h.rows[key] = r
+		h.rows[hash] = r
 	}
 	switch {
 	case len(r.few) < fewHolders:
@@ -84,7 +95,7 @@ func contradicts(a, b row.Row) bool {
 func (h *holders) image(r row.Row, key row.Value, p *row.Projection) *window.Image {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if held := h.rows[key]; held != nil {
+	if held := h.rows[hashOfKey(key)]; held != nil {
 		for _, img := range held.images {
 			if !slices.Equal(img.Row, r) {
 				continue
@@ -103,7 +114,8 @@ func (h *holders) image(r row.Row, key row.Value, p *row.Projection) *window.Ima
 func (h *holders) remove(en *Entry, key row.Value) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	r := h.rows[key]
+	hash := hashOfKey(key)
+	r := h.rows[hash]
 	switch r.many[en] {
 	case 0:
 		i := slices.Index(r.few, en)
@@ -114,7 +126,7 @@ func (h *holders) remove(en *Entry, key row.Value) {
 		r.many[en]--
 	}
 	if len(r.few)+len(r.many) == 0 {
-		delete(h.rows, key)
+		delete(h.rows, hash)
 	}
 }
 
@@ -139,7 +151,7 @@ func (h *holders) setReading(en *Entry, reading bool) {
 func (h *holders) appendOf(out []*Entry, key row.Value) []*Entry {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if r := h.rows[key]; r != nil {
+	if r := h.rows[hashOfKey(key)]; r != nil {
 		out = append(out, r.few...)
 		for en := range r.many {
 			out = append(out, en)
@@ -155,7 +167,7 @@ func (h *holders) appendOf(out []*Entry, key row.Value) []*Entry {
 func (h *holders) has(key row.Value) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.rows[key] != nil
+	return h.rows[hashOfKey(key)] != nil
 }
 
 // readers returns the entries that are being read.

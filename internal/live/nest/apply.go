@@ -217,12 +217,7 @@ func (inc *include) candidates(r row.Row) []*cell {
 	return slices.AppendSeq(inc.byTarget.list(value), maps.Keys(inc.unlinked))
 }
 
-func (inc *include) allCells() (all []*cell) {
-	for _, cells := range inc.byLink {
-		all = slices.AppendSeq(all, cells.all())
-	}
-	return all
-}
+func (inc *include) allCells() []*cell { return inc.byLink.listAll() }
 
 // accepts says whether a row belongs to a cell that is among its candidates. Unknown means that
 // only the database can tell.

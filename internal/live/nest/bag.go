@@ -3,6 +3,8 @@ package nest
 import (
 	"iter"
 	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/row"
 )
 
 // bag is a multiset of pointers. Most bags have one element, which takes no allocation. The zero
@@ -102,5 +104,49 @@ func (x index[K, T]) remove(key K, v T) {
 	}
 }
 
-// list returns a copy of a bag, for a loop that changes the index.
-func (x index[K, T]) list(key K) []T { return slices.Collect(x[key].all()) }
+// cellIndex finds cells by a value. Most values are integers, whose entries take half the memory in
+// a map of their own. The zero value is empty.
+type cellIndex struct {
+	integers index[int64, *cell]
+	others   index[row.Value, *cell]
+}
+
+func (x *cellIndex) get(key row.Value) bag[*cell] {
+	if key.Kind() == row.Int {
+		return x.integers[key.Int()]
+	}
+	return x.others[key]
+}
+
+func (x *cellIndex) add(key row.Value, c *cell) {
+	if x.integers == nil {
+		*x = cellIndex{index[int64, *cell]{}, index[row.Value, *cell]{}}
+	}
+	if key.Kind() == row.Int {
+		x.integers.add(key.Int(), c)
+	} else {
+		x.others.add(key, c)
+	}
+}
+
+func (x *cellIndex) remove(key row.Value, c *cell) {
+	if key.Kind() == row.Int {
+		x.integers.remove(key.Int(), c)
+	} else {
+		x.others.remove(key, c)
+	}
+}
+
+// list returns a copy of the cells of a value, for a loop that changes the index.
+func (x *cellIndex) list(key row.Value) []*cell { return slices.Collect(x.get(key).all()) }
+
+// listAll is list for all values.
+func (x *cellIndex) listAll() (all []*cell) {
+	for _, cells := range x.integers {
+		all = slices.AppendSeq(all, cells.all())
+	}
+	for _, cells := range x.others {
+		all = slices.AppendSeq(all, cells.all())
+	}
+	return all
+}

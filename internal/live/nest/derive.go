@@ -39,7 +39,7 @@ func (s *Store) derive(c *cell) {
 func (c *cell) widerSibling() *cell {
 	inc := c.level.include
 	compared := 0
-	for other := range inc.byLink[inc.linkOfParent(c.parent)].all() {
+	for other := range inc.byLink.get(inc.linkOfParent(c.parent)).all() {
 		if other.level != c.level || other.group.stale || !other.group.complete {
 			continue
 		}

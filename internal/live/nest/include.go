@@ -29,13 +29,13 @@ type include struct {
 	// accepts it.
 	linksSuffice bool
 
-	byLink    index[row.Value, *cell]
-	byMember  index[row.Value, *cell] // by the keys of their rows
-	crowds    map[row.Value]crowd     // likewise; nil unless it is a total with links
-	byRecord  index[row.Value, *cell] // by the keys of their junction rows
-	byTarget  index[row.Value, *cell] // by the values that their junction rows refer to
-	uncounted map[*cell]bool          // those with a total in place of their rows
-	unlinked  map[*cell]bool          // those with too many junction rows to keep
+	byLink    cellIndex
+	byMember  cellIndex           // by the keys of their rows
+	crowds    map[row.Value]crowd // likewise; nil unless it is a total with links
+	byRecord  cellIndex           // by the keys of their junction rows
+	byTarget  cellIndex           // by the values that their junction rows refer to
+	uncounted map[*cell]bool      // those with a total in place of their rows
+	unlinked  map[*cell]bool      // those with too many junction rows to keep
 
 	// lastLeaf is the member that was made last, if it has no includes. The cells that one change
 	// reaches share it.
@@ -137,8 +137,6 @@ func (s *Store) includeOf(n *nested, depth int) *include {
 	}
 	inc := &include{
 		nested: n, depth: depth, drafted: s.draft != nil, ledger: s.ledger, levels: map[string]*level{},
-		byLink: index[row.Value, *cell]{}, byMember: index[row.Value, *cell]{},
-		byRecord: index[row.Value, *cell]{}, byTarget: index[row.Value, *cell]{},
 		uncounted: map[*cell]bool{}, unlinked: map[*cell]bool{},
 	}
 	referring := n

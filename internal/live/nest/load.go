@@ -177,13 +177,20 @@ func (d *Draft) load(ctx context.Context, s feed.Snapshot, n *nested, depth int,
 	return nil
 }
 
+// maxReserved bounds the room that is made for cells in advance, because parents may repeat.
+const maxReserved = 1024
+
 // want returns a cell for each distinct parent.
 func (d *Draft) want(n *nested, depth int, parents []parentsOf) (cells []*wanted) {
 	type need struct {
 		cell    *cell
 		request *Request
 	}
-	byCell := map[*cell]*wanted{}
+	most := 0
+	for _, p := range parents {
+		most += len(p.rows)
+	}
+	byCell := make(map[*cell]*wanted, min(most, maxReserved))
 	further := map[need]bool{} // the needs of all requests but each cell's first
 	for _, p := range parents {
 		for i := 0; i < len(p.rows) && p.request.Exceeded == ""; i++ {

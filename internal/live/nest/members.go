@@ -39,7 +39,7 @@ func (inc *include) indexMember(key row.Value, c *cell) (bytes int) {
 // unindexMember undoes indexMember, and returns the same.
 func (inc *include) unindexMember(key row.Value, c *cell) (bytes int) {
 	others := inc.crowds[key]
-	if others.cells == 0 || inc.byMember[key].has(c) {
+	if others.cells == 0 || inc.byMember.get(key).has(c) {
 		inc.byMember.remove(key, c)
 		return memberBytes
 	}
@@ -52,13 +52,13 @@ func (inc *include) unindexMember(key row.Value, c *cell) (bytes int) {
 }
 
 func (inc *include) hasMember(key row.Value) bool {
-	return inc.crowds[key].cells > 0 || !inc.byMember[key].empty()
+	return inc.crowds[key].cells > 0 || !inc.byMember.get(key).empty()
 }
 
 // eachHolder yields the cells that have a row. No cell may change meanwhile.
 func (inc *include) eachHolder(key row.Value) iter.Seq[*cell] {
 	return func(yield func(*cell) bool) {
-		listed, others := inc.byMember[key], inc.crowds[key]
+		listed, others := inc.byMember.get(key), inc.crowds[key]
 		for c := range listed.all() {
 			if !yield(c) {
 				return
@@ -67,7 +67,7 @@ func (inc *include) eachHolder(key row.Value) iter.Seq[*cell] {
 		if others.cells == 0 {
 			return
 		}
-		for c := range inc.byLink[others.link].all() {
+		for c := range inc.byLink.get(others.link).all() {
 			if !listed.has(c) && c.indexOf(key) >= 0 && !yield(c) {
 				return
 			}

@@ -12,7 +12,7 @@ import (
 func TestCrowdsFindEveryHolderOnce(t *testing.T) {
 	inc := &include{
 		links: []query.Link{{}}, keyer: row.Table{Columns: make([]row.Column, 1), Key: []int{0}},
-		byLink: index[row.Value, *cell]{}, byMember: index[row.Value, *cell]{}, crowds: map[row.Value]crowd{},
+		crowds: map[row.Value]crowd{},
 	}
 	cells := make([]*cell, 6)
 	for i := range cells {

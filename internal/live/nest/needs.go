@@ -44,14 +44,14 @@ func needs(q *query.Query, ch *feed.Change, decide func(change) bool) bool {
 
 // needsJunction follows [Store.applyJunction].
 func (inc *include) needsJunction(c change) bool {
-	if !inc.byRecord[c.key].empty() || c.old != nil && len(inc.unlinked) > 0 {
+	if !inc.byRecord.get(c.key).empty() || c.old != nil && len(inc.unlinked) > 0 {
 		return true
 	}
 	if c.now == nil {
 		return false
 	}
 	link, _ := inc.linkOf(c.now)
-	return !c.now.Complete(inc.Junction.Rows.Query.Reads) || !inc.byLink[link].empty()
+	return !c.now.Complete(inc.Junction.Rows.Query.Reads) || !inc.byLink.get(link).empty()
 }
 
 // needsRelated follows [Store.applyRelated]. It does not ask the rules, whose inner rows the same

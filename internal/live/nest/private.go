@@ -110,7 +110,7 @@ func (inc *include) concerns(ch feed.Change, ruled RuledColumns) bool {
 		return true
 	}
 	link, known := inc.linkOf(order.Apply(ch.New))
-	return !known || !inc.byLink[link].empty()
+	return !known || !inc.byLink.get(link).empty()
 }
 
 // ignores reports whether an update keeps all columns that the include and its policies read.
