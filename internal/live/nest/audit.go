@@ -112,7 +112,7 @@ type Difference struct{ Query, Include string }
 func (s *Store) Compare(d *Draft, since []*feed.Tx) (map[Difference]int, []*Lease) {
 	d.catchUp(since)
 	found := map[Difference]int{}
-	for read := range d.store.queued() {
+	for _, read := range d.store.allCells() {
 		c := s.counterpart(read)
 		if c == nil || !c.comparable() || !read.comparable() || read.presumed {
 			continue

@@ -39,7 +39,7 @@ func (g *Group) shown(n *nested) []*member {
 
 // cell is the place of a group in a store.
 type cell struct {
-	// These never change.
+	// These never change, except that a store may take over the cell of a draft.
 	level  *level
 	key    row.Value
 	parent row.Row
@@ -97,14 +97,21 @@ func (s *Store) cellOf(n *nested, depth int, in inputs, parent row.Row, born boo
 
 // newCell makes a stale cell without rows. It is freed at the end of the step if nothing holds it.
 func (s *Store) newCell(l *level, key row.Value, parent row.Row) *cell {
-	c := &cell{level: l, key: key, parent: parent, editing: true}
-	c.group = &Group{cell: c, complete: true, stale: true}
+	c := &cell{key: key, parent: parent, group: new(Group)}
+	s.place(c, l)
+	return c
+}
+
+// place makes c a new cell of a level. Only its key, its parent and the memory of its group remain.
+func (s *Store) place(c *cell, l *level) {
+	*c = cell{level: l, key: c.key, parent: c.parent, group: c.group, editing: true}
+	*c.group = Group{cell: c, complete: true, stale: true}
 	if l.include.Kind == "count" {
 		c.group.total = row.IntValue(0)
 	}
 	l.cells.put(c)
 	if !s.unindexed {
-		l.include.byLink.add(l.include.linkOfParent(parent), c)
+		l.include.byLink.add(l.include.linkOfParent(c.parent), c)
 	}
 	c.round = s.round
 	s.verified.push(c)
@@ -112,7 +119,6 @@ func (s *Store) newCell(l *level, key row.Value, parent row.Row) *cell {
 	s.ledger.Add(cellBytes)
 	s.edited[l.include.depth] = append(s.edited[l.include.depth], c)
 	s.released = append(s.released, c)
-	return c
 }
 
 // edit returns the cell's group for changing it. The end of the step publishes it.

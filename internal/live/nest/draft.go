@@ -47,7 +47,7 @@ func (d *Draft) index() {
 		return
 	}
 	s.unindexed = false
-	for c := range s.queued() {
+	for _, c := range s.allCells() {
 		inc := c.level.include
 		inc.byLink.add(inc.linkOfParent(c.parent), c)
 		for _, m := range c.group.rows {
@@ -69,9 +69,8 @@ func (d *Draft) index() {
 // from there to the present.
 func (s *Store) Adopt(d *Draft, since []*feed.Tx) []*Lease {
 	d.catchUp(since)
-	a := adoption{store: s, draft: d, levels: map[*level]*level{}, scopes: map[*scope]*scope{}}
-	a.cells = make(map[*cell]*cell, d.store.cells)
-	for c := range d.store.queued() {
+	a := adoption{store: s, draft: d, cells: map[*cell]*cell{}, levels: map[*level]*level{}, scopes: map[*scope]*scope{}}
+	for _, c := range d.store.allCells() {
 		a.adopt(c)
 	}
 	// New leases are made once the groups are published, and nothing is freed before that.
@@ -106,7 +105,7 @@ func (d *Draft) catchUp(since []*feed.Tx) {
 type adoption struct {
 	store  *Store
 	draft  *Draft
-	cells  map[*cell]*cell
+	cells  map[*cell]*cell // without those that have moved
 	levels map[*level]*level
 	scopes map[*scope]*scope
 }
@@ -122,7 +121,7 @@ func (a *adoption) lease(r *Request) {
 		if r.lent[g.id()] != nil {
 			continue
 		}
-		c := a.cells[g.cell]
+		c := a.adopt(g.cell)
 		l.add(c)
 		l.pending.Outdated = l.pending.Outdated || c.level.retired
 		if unchanged := g == g.cell.group; unchanged {
@@ -136,52 +135,84 @@ func (a *adoption) lease(r *Request) {
 	}
 }
 
-// adopt returns the store's cell for one of the draft. What was read replaces what the store had,
-// because only a read notices the passing of time, or a change that no watch has reported.
+// adopt returns the store's cell for one of the draft.
+//
+// If the store has none, and the draft has applied no transaction, the cell itself moves there. Its
+// group is then the only version, so the trees of the draft may see it change. After a transaction,
+// they need their groups to stay in the state of the snapshot.
 func (a *adoption) adopt(from *cell) *cell {
+	if hasMoved := !from.level.include.drafted; hasMoved {
+		return from
+	}
 	if c := a.cells[from]; c != nil {
 		return c
 	}
-	s, l := a.store, a.level(from.level)
+	read := contents{
+		Group: *from.group, records: from.records, presumed: from.presumed,
+		linked: !from.level.include.unlinked[from],
+	}
+	l := a.level(from.level)
 	c := l.cells.get(from.id())
-	if c == nil {
-		c = s.newCell(l, from.key, from.parent)
+	switch {
+	case c != nil:
+		a.cells[from] = c
+	case a.draft.store.unindexed:
+		c = from
+		a.store.place(c, l)
+	default:
+		c = a.store.newCell(l, from.key, from.parent)
+		a.cells[from] = c
 	}
-	a.cells[from] = c
-	g := from.group
-	if g.stale && !c.group.stale {
-		return c
+	a.fill(c, &read)
+	return c
+}
+
+// contents are what a draft has in one cell.
+type contents struct {
+	Group
+	records  []record
+	linked   bool // records are all junction rows
+	presumed bool
+}
+
+// fill gives a cell of the store what was read. That replaces what the store had, because only a
+// read notices the passing of time, or a change that no watch has reported.
+func (a *adoption) fill(c *cell, read *contents) {
+	s, l := a.store, c.level
+	if read.stale && !c.group.stale {
+		return
 	}
-	s.enqueue(c, from.presumed)
-	rows := make([]*member, len(g.rows))
-	for i, m := range g.rows {
+	s.enqueue(c, read.presumed)
+	rows := make([]*member, len(read.rows))
+	for i, m := range read.rows {
 		rows[i] = a.member(l.include, m)
 	}
-	if sc := a.scope(from.scope, l); sc != c.scope {
+	if sc := a.scope(read.scope, l); sc != c.scope {
 		s.setScope(c, sc)
 	}
-	linked := !from.level.include.unlinked[from]
-	if !slices.Equal(from.records, c.records) || linked == l.include.unlinked[c] {
-		c.setRecords(from.records, linked)
+	if !slices.Equal(read.records, c.records) || read.linked == l.include.unlinked[c] {
+		c.setRecords(read.records, read.linked)
 	}
-	if old := c.group; old.stale == g.stale && old.complete == g.complete && old.total == g.total && slices.EqualFunc(old.rows, rows, sameMember) {
-		return c
+	old := c.group
+	sameState := old.stale == read.stale && old.complete == read.complete && old.total == read.total
+	if sameState && slices.EqualFunc(old.rows, rows, sameMember) {
+		return
 	}
 	s.deleteMembers(c)
 	c.group.rows = rows[:0] // Each row is inserted where it is.
 	for i, m := range rows {
 		s.insertMember(c, i, m)
 	}
-	s.setComplete(c, g.complete)
-	c.group.total = g.total
-	c.group.stale = g.stale
-	return c
+	s.setComplete(c, read.complete)
+	c.group.total = read.total
+	c.group.stale = read.stale
 }
 
 // member returns a row of the draft with the store's cells. It shares the row's memory with the
 // cells that have it already.
 func (a *adoption) member(inc *include, m *member) *member {
-	below := slices.Clone(m.below)
+	var room [8]*Group
+	below := append(room[:0], m.below...)
 	for i, lower := range below {
 		if lower != nil {
 			below[i] = a.adopt(lower.cell).group
@@ -196,7 +227,7 @@ func (a *adoption) member(inc *include, m *member) *member {
 	if slices.Equal(m.below, below) {
 		return m
 	}
-	return m.with(below)
+	return m.with(slices.Clone(below))
 }
 
 // sameCells compares the columns that an include reads.

@@ -1,7 +1,5 @@
 package nest
 
-import "iter"
-
 // queue is a list of cells in the order in which audits take them. The zero value is empty.
 type queue struct{ first, last *cell }
 
@@ -20,17 +18,15 @@ func (s *Store) queueOf(c *cell) *queue {
 	return &s.verified
 }
 
-// queued yields all cells of the store. None may change its queue meanwhile.
-func (s *Store) queued() iter.Seq[*cell] {
-	return func(yield func(*cell) bool) {
-		for _, q := range []queue{s.verified, s.presumed} {
-			for c := q.first; c != nil; c = c.next {
-				if !yield(c) {
-					return
-				}
-			}
+// allCells returns the cells of all includes. It needs no index.
+func (s *Store) allCells() []*cell {
+	all := make([]*cell, 0, s.cells)
+	for _, q := range []queue{s.verified, s.presumed} {
+		for c := q.first; c != nil; c = c.next {
+			all = append(all, c)
 		}
 	}
+	return all
 }
 
 // enqueue moves a cell to the end of the queue of presumed cells, or to that of the others.

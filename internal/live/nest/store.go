@@ -30,7 +30,8 @@
 //
 // A read fills a [Draft], which is a private store in the state of the read's snapshot. Once the
 // feed has passed that snapshot, the draft applies the transactions that it lacks, and its cells
-// replace those of the store. A read need not repeat what the store has: see [Store.Lend].
+// move to the store or replace the contents of the store's own. A read need not repeat what the
+// store has: see [Store.Lend].
 //
 // # Concurrency
 //
