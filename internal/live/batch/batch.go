@@ -48,6 +48,13 @@ func NewStatement(table *row.Table, form Form) *Statement {
 	}
 }
 
+// reserve makes room for inputs in a statement that has none.
+func (st *Statement) reserve(inputs int) {
+	st.byArgs = make(map[string]int, inputs)
+	st.batch.Args = make([][]any, 0, inputs)
+	st.inputs = make([][]int, 0, inputs)
+}
+
 // Add adds an input with its [query.Many.Args]. Equal arguments are read once.
 func (st *Statement) Add(input int, args []any) {
 	key := keyOf(args)

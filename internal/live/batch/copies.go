@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"hash/maphash"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -9,21 +10,26 @@ import (
 // maxCopyBytes bounds what [Copies] remembers, which includes rows that no result keeps.
 const maxCopyBytes = 8 << 20
 
+var keySeed = maphash.MakeSeed()
+
 // Copies finds the equal rows that a read returns for different inputs, so that results keep a
 // single copy. The zero value is ready.
 type Copies struct {
-	rows  map[row.Value]row.Row
+	rows  map[uint64]row.Row // by the hash of the key, which is smaller than the key
 	bytes int
 }
 
-// Share returns an earlier row that equals r, or else r.
+// Share returns an earlier row that equals r, or else r. Nil copies remember nothing.
 func (c *Copies) Share(t *row.Table, r row.Row) row.Row {
-	key := t.KeyOf(r)
+	if c == nil {
+		return r
+	}
+	key := maphash.Comparable(keySeed, t.KeyOf(r))
 	if first := c.rows[key]; slices.Equal(first, r) {
 		return first
 	}
 	if c.rows == nil || c.bytes > maxCopyBytes {
-		*c = Copies{rows: map[row.Value]row.Row{}}
+		*c = Copies{rows: map[uint64]row.Row{}}
 	}
 	c.rows[key] = r
 	for _, v := range r {

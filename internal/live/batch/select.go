@@ -12,7 +12,7 @@ import (
 // Select reads at most limit rows for each bound, and returns the number of statements. The sink
 // gets each row, which is of the given table, and the index of its bound.
 func Select(ctx context.Context, s feed.Snapshot, table *row.Table, bounds []*query.Bound, limit int, to rowstream.Sink) (statements int, err error) {
-	sel := selection{snapshot: s, table: table, inputs: len(bounds), limit: limit, to: to}
+	sel := selection{snapshot: s, table: table, inputs: len(bounds), limit: limit, to: to, copies: &Copies{}}
 	for i, b := range bounds {
 		if _, _, err := sel.add(ctx, i, b); err != nil {
 			return sel.statements, err
@@ -40,6 +40,10 @@ type Related struct {
 func SelectRelated(ctx context.Context, s feed.Snapshot, r Related, parents []Parent, to rowstream.Sink) (statements int, err error) {
 	n := r.Include
 	sel := selection{snapshot: s, table: n.Query.Table, inputs: len(parents), limit: r.Limit, to: to}
+	// If the links alone choose the rows, parents with different links have no row in common.
+	if n.Through || n.ReadsParent || len(n.Params) > 0 {
+		sel.copies = &Copies{}
+	}
 	bind := n.Bind
 	if r.Total {
 		bind = n.BindTotal
@@ -72,7 +76,7 @@ type selection struct {
 	inputs, limit int
 	to            rowstream.Sink
 
-	copies     Copies
+	copies     *Copies // nil if no row can come twice
 	bySQL      map[string]*Statement
 	statements int
 }
@@ -95,6 +99,9 @@ func (sel *selection) add(ctx context.Context, input int, b *query.Bound) (*Stat
 	st := sel.bySQL[form.SQL]
 	if st == nil {
 		st = NewStatement(sel.table, form)
+		if len(sel.bySQL) == 0 { // Nearly always, it gets all inputs.
+			st.reserve(sel.inputs)
+		}
 		sel.bySQL[form.SQL] = st
 	}
 	st.Add(input, form.Args)
@@ -113,7 +120,7 @@ func (sel *selection) readAlone(ctx context.Context, input int, b *query.Bound) 
 func (sel *selection) run(ctx context.Context) (statements int, err error) {
 	for _, st := range sel.bySQL {
 		sel.statements += st.Count()
-		if err := st.Run(ctx, sel.snapshot.(feed.BatchSnapshot), &sel.copies, sel.to, nil); err != nil {
+		if err := st.Run(ctx, sel.snapshot.(feed.BatchSnapshot), sel.copies, sel.to, nil); err != nil {
 			return sel.statements, err
 		}
 	}
