@@ -60,17 +60,17 @@ func TestOnlyEqualPartsAreShared(t *testing.T) {
 }
 
 func TestWatchesOfOneActorShareTheirPredicate(t *testing.T) {
+	const rule = " IN (SELECT issue FROM note WHERE reader = $actor.id)"
 	var watched []*bound
-	for _, column := range []string{"id", "project"} {
-		b := sharedBound(t, column+" IN (SELECT issue FROM note WHERE reader = $actor.id)", 1)
+	for _, b := range []*Bound{sharedBound(t, "id"+rule, 1), sharedBound(t, "project"+rule, 1)} {
 		watch, err := b.NewSets().Bind(b.Query.Watches()[0])
 		if err != nil {
 			t.Fatal(err)
 		}
+		if len(watch.where.kids) > 0 {
+			t.Fatal("the parts of the predicate could take each other's slot")
+		}
 		watched = append(watched, watch.where)
-	}
-	for watched[0].kids != nil { // Two parts of one predicate may take each other's slot.
-		watched = []*bound{watched[0].kids[0], watched[1].kids[0]}
 	}
 	if watched[0] != watched[1] {
 		t.Error("each watch has a predicate of its own")
