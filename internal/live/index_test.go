@@ -80,7 +80,7 @@ func (c *crowd) add(tb testing.TB, p *plan, input string, i int) *Entry {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	b, err := p.q.Bind(in)
+	b, err := p.q.BindShared(in)
 	if err != nil {
 		tb.Fatal(err)
 	}
