@@ -121,7 +121,8 @@ export class Registrar {
     if (outcome.kind === 'done') return performance.now() <= deadline ? outcome.value : NO_TICKET
     const { code, message } = outcome.error
     this.#context.pausedUntil = performance.now() + PAUSE_MS
-    warnOnce(this.#context, code, `cannot get tickets from ${this.#server.url}, so pages poll: ${message}`)
+    const advice = code === 'ANSWER_TIMEOUT' ? '; if this process is busy, raise the option timeoutMs' : ''
+    warnOnce(this.#context, code, `cannot get tickets from ${this.#server.url}, so pages poll: ${message}${advice}`)
     return NO_TICKET
   }
 

@@ -53,7 +53,7 @@ it.each([
 })
 
 it.each<[string, RequestListener, number, string]>([
-  ['no answer', () => {}, 20, 'no answer in 20 ms'],
+  ['no answer', () => {}, 20, 'no answer in 20 ms; if this process is busy'],
   ['half an answer', (_, response) => response.write('{'), 50, 'no answer in 50 ms'],
   ['a closed connection', ({ socket }) => socket.destroy(), 60_000, 'CONNECTION_FAILED'],
   ['a cut answer', ({ socket }, response) => response.write('{', () => socket.destroy()), 60_000, 'CONNECTION_FAILED'],
