@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -67,6 +68,7 @@ type ticketPage struct {
 	socket    *socket
 	sids      int
 	signalled map[string]bool
+	after     string // the time of the last signal, which a page passes on with its next ticket
 }
 
 func (t *trial) openPage(ctx context.Context, user int) (*ticketPage, error) {
@@ -84,7 +86,7 @@ func (p *ticketPage) close() { _ = p.socket.conn.Close() }
 func (p *ticketPage) subscribe(ticket string) (sid string, err error) {
 	p.sids++
 	sid = fmt.Sprint(p.sids)
-	return sid, p.socket.send(fmt.Sprintf(`{"type":"subscribe","sid":%q,"ticket":%q}`, sid, ticket))
+	return sid, p.socket.send(fmt.Sprintf(`{"type":"subscribe","sid":%q,"ticket":%q,"after":%q}`, sid, ticket, p.after))
 }
 
 // watch subscribes to a read that begins now.
@@ -102,7 +104,7 @@ func (p *ticketPage) await(sid string) error {
 		return err
 	}
 	for !p.signalled[sid] {
-		var frame struct{ Type, SID, Code string }
+		var frame struct{ Type, SID, Code, At string }
 		if err := p.socket.conn.ReadJSON(&frame); err != nil {
 			return err
 		}
@@ -110,6 +112,7 @@ func (p *ticketPage) await(sid string) error {
 			return fmt.Errorf("the page got %s", frame.Code)
 		}
 		p.signalled[frame.SID] = frame.Type == "changed"
+		p.after = cmp.Or(frame.At, p.after)
 	}
 	return nil
 }
