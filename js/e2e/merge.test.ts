@@ -297,3 +297,14 @@ it.each([
   }, list(order))
   expect([moved, await page.innerText('ul')]).toEqual([expected, order.join('\n')])
 })
+
+it('rows get their new hidden values, unless the user has edited their form', async () => {
+  const form = (id: number, version: number) =>
+    `<form><input type=hidden name=task_id value=${id}><input type=hidden name=version value=${version}><input name=title></form>`
+  const list = (version: number, ...ids: number[]) => `<ul>${ids.map((id) => `<li>${form(id, version)}`).join('')}</ul>`
+  await open(list(1, 1, 2))
+  await page.locator('[name=title]').last().fill('typed')
+  await merge(list(2, 0, 1, 2))
+  const sent = await page.evaluate(() => [...document.forms].map((one) => [...new FormData(one).values()].join()))
+  expect(sent).toEqual(['0,2,', '1,2,', '2,1,typed'])
+})

@@ -9,6 +9,7 @@ const ROW = 'tr,li,article'
 export const FLASH =
   '[role=alert],[role=status],.messagelist,.messages,.flash,.alert,.notice,#flash,#alert,#notice,p[style^="color:"]'
 export const TICK = '[type=checkbox],[type=radio]'
+export const HIDDEN = 'input[type=hidden]'
 const HIDDEN_ID = '[type=hidden][name$="id" i]'
 const MARKED = `[id],[data-id],a[href],form[action],${TICK},${HIDDEN_ID}`
 /** An element with more marks holds many records, and stays the same if the first one goes. */
@@ -32,6 +33,15 @@ export const childrenOf = (parent: Node): Element[] =>
   [...parent.childNodes].filter((child) => child instanceof Element)
 
 export const isRow = (node: Node): boolean => node instanceof Element && node.matches(ROW)
+
+/**
+ * Returns the markup of a row without the values of its hidden fields, except for ids. The token
+ * against forgery in a row's form differs in each response.
+ */
+export const shapeOf = (row: Element): string =>
+  row.outerHTML.replace(/<input(?![^>]* name="[^"]*id")[^>]* type="hidden"[^>]*>/gi, (field) =>
+    field.replace(/ value="[^"]*"/, ''),
+  )
 
 /** Returns, for each new child that has one, its old self. */
 export function matchChildren(oldParent: Element, newParent: Element, hints: Hints): Map<Node, ChildNode> {
@@ -57,6 +67,7 @@ export function matchChildren(oldParent: Element, newParent: Element, hints: Hin
   // The only child of its kind is a part of the layout, whatever it holds.
   pairBy((one) => (isPart(one) && !isRow(one) && !one.matches('form') ? kindOf(one) : undefined))
   pairBy((one) => one.outerHTML)
+  pairBy((one) => (isRow(one) && !hints.editedIn(one) ? shapeOf(one) : undefined))
   for (const [old, next] of byMarks(olds, news, hints)) pair(old, next)
   for (const old of olds) pair(old, withSameForm(old, hints, news))
   pairBy((one) => (one.localName === 'form' && !hints.editedIn(one) ? formKeyOf(one) : undefined))

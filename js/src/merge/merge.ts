@@ -8,7 +8,7 @@
 // for each of its forms, so rebuilding a table with a form in each row would take quadratic time.
 import { acceptValues, editedScopes, watchEdits } from './edits.js'
 import { undo } from './loading.js'
-import { childrenOf, FLASH, matchChildren, strandsTick, unmovedOf } from './match.js'
+import { childrenOf, FLASH, HIDDEN, isRow, matchChildren, shapeOf, strandsTick, unmovedOf } from './match.js'
 import {
   childHolding,
   contentOf,
@@ -141,11 +141,21 @@ export class Merge {
     if (isTicked || this.#outdatesEditor(old, next) || this.#edited.includes(live as Element)) {
       // A new token against forgery is nothing that the user waits for.
       this.isHolding ||= markupOf(old) !== markupOf(next)
-    } else if (old instanceof Element && next instanceof Element) {
-      this.#updateElement(old, next)
-    } else {
+    } else if (!(old instanceof Element && next instanceof Element)) {
       live.nodeValue = next.nodeValue
       old.nodeValue = next.nodeValue
+    } else if (isRow(old) && !this.#hasEdits(live) && shapeOf(old) === shapeOf(next)) {
+      this.#updateHiddenFields(old, next)
+    } else {
+      this.#updateElement(old, next)
+    }
+  }
+
+  /** Updates a row in which nothing else has changed, without the work of matching its nodes. */
+  #updateHiddenFields(old: Element, next: Element): void {
+    const fields = next.querySelectorAll(HIDDEN)
+    for (const [index, field] of old.querySelectorAll(HIDDEN).entries()) {
+      if (!field.closest(KEPT)) this.#update(field, fields[index] as Element)
     }
   }
 
