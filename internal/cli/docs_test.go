@@ -35,6 +35,7 @@ var notRun = map[string]string{
 	"site/home.md: go run ./cmd/tidewire demo": "the README has the same command",
 	"docs/operations/install.md: sudo apt install ./dist/tidewire_0.1.0_linux_amd64.deb      # or: dnf install, with the rpm": "packaging/linux_test.go does the same",
 	"docs/operations/install.md: [Service]":                                                                                                 "packaging/linux_test.go does the same",
+	"docs/benchmarks.md: go run . -rivals none -only endpoints -seconds 60":                                                                 "a benchmark",
 	"docs/benchmarks.md: npm install --prefix DIR --ignore-scripts @rocicorp/zero@1.14.0":                                                   "a benchmark",
 	"docs/operations/install.md: docker build --tag tidewire --file packaging/Dockerfile dist/image":                                        "packaging/container_test.go does the same",
 	"docs/operations/install.md: kubectl create secret generic tidewire --from-literal=JWT_SECRET=… --from-literal=SHOP_KEY=…":              "packaging/kubernetes_test.go reads the manifests",
