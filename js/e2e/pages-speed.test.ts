@@ -42,10 +42,11 @@ function noteRefreshes(): void {
   })
 }
 
-const median = (values: number[]) => values.toSorted((a, b) => a - b)[values.length >> 1]?.toFixed(1)
+const median = (values: number[]) => [...values].sort((a, b) => a - b)[values.length >> 1]?.toFixed(1)
 
 async function openTable(count: number, kind: keyof typeof ROWS) {
-  const database = (await startPostgres()) ?? (await Promise.reject(new Error('PostgreSQL is not installed')))
+  const database = await startPostgres()
+  if (!database) throw new Error('PostgreSQL is not installed')
   onTestFinished(() => database.stop())
   database.sql(`CREATE TABLE tasks (id serial PRIMARY KEY, team integer DEFAULT 1, title text);
     INSERT INTO tasks (title) SELECT 'Task ' || n FROM generate_series(1, ${count}) n`)
