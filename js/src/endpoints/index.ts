@@ -1,7 +1,8 @@
 /** The backend's side of live endpoints: tells Tidewire which statements a request has run. */
 import { contextOf, recordersOf, urlOf } from './context.js'
 import { serveFetch } from './fetch.js'
-import { type IncomingRequest, type OutgoingResponse, serveNode } from './node.js'
+import type { IncomingRequest, OutgoingResponse } from './messages.js'
+import { serveNode } from './node.js'
 import { Pages } from './pages.js'
 import { Registrar } from './registrar.js'
 import { Tracer } from './tracer.js'

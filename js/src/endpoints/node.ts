@@ -1,30 +1,11 @@
 import { Buffer } from 'node:buffer'
 import { LIVE, type ResponseHeaders } from './headers.js'
 import { intercept } from './intercept.js'
+import type { HeaderValue, IncomingRequest, OutgoingResponse } from './messages.js'
 import { CONDITIONS, type Pages, REFRESH, SCRIPT_PATH } from './pages.js'
 import type { Recording, Witness } from './recording.js'
 import { guardSession } from './sessions.js'
 import { type Adapter, Treatment } from './treatment.js'
-
-type HeaderValue = number | string | readonly string[]
-
-/** The parts of Node's `IncomingMessage` that the wrapper uses. */
-export interface IncomingRequest {
-  readonly method?: string | undefined
-  readonly url?: string | undefined
-  readonly headers: Readonly<Record<string, unknown>>
-}
-
-/** The parts of Node's `ServerResponse` that the wrapper uses, beside the methods that write. */
-export interface OutgoingResponse {
-  statusCode: number
-  statusMessage: string
-  getHeaders(): Readonly<Record<string, HeaderValue | undefined>>
-  setHeader(name: string, value: HeaderValue): unknown
-  removeHeader(name: string): void
-  end(body: string): unknown
-  destroy(error?: Error): unknown
-}
 
 /**
  * Runs a handler of `node:http` by `respond`, and adds a ticket if the request asks for one or gets

@@ -3,7 +3,7 @@
 // it, such as a rotated token or a CSRF secret, without which the user's next request would fail.
 import { Buffer } from 'node:buffer'
 import { type Call, intercept } from './intercept.js'
-import type { IncomingRequest, OutgoingResponse } from './node.js'
+import type { IncomingRequest, OutgoingResponse } from './messages.js'
 
 /** express-session keeps its expiry under the first key, and connect-flash uses the second. */
 const VOLATILE_KEYS = ['cookie', 'flash']
