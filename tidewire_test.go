@@ -23,7 +23,7 @@ import (
 // setByNode lists the fields of private structs that a program has no reason to set.
 var setByNode = []string{
 	"ByBackend", "EndpointRecord", "EntityVisible", "Generated", "GuardInputs", "GuardIsPublic",
-	"Implicit", "Judged", "NeedsRules", "TellsCauses",
+	"Hide", "Implicit", "Judged", "NeedsRules", "TellsCauses",
 }
 
 // implementations has a value for each interface that a declaration can hold.

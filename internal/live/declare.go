@@ -98,7 +98,7 @@ func (d *declarations) declare(def query.Definition, policy Policy, entity strin
 		return fmt.Errorf("%w: a query needs a name and a table", query.ErrDefinition)
 	}
 	if def.Derived() && policy != nil {
-		return fmt.Errorf("%w: query %q: sql, group and values cannot apply a policy: move the condition to visible", query.ErrDefinition, def.Name)
+		return query.Invalidf("query", def.Name, "sql, group and values cannot apply a policy: move the condition to visible")
 	}
 	if err := checkWindows(def, entity); err != nil {
 		return err

@@ -23,7 +23,7 @@ func (e *Engine) DeclareRule(r query.Rule) error {
 
 func (d *declarations) declareRule(r query.Rule) error {
 	if err := r.Check(); err != nil {
-		return fmt.Errorf("rule %q: %w", r.Name, err)
+		return query.Errorf("rule", r.Name, "%w", err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -240,8 +240,8 @@ func makePlan(tp *template, t *table, def *row.Table, catalog *resolved) (*plan,
 	if err != nil {
 		return nil, err
 	}
-	if tp.policy != nil && slices.ContainsFunc(def.Columns, func(c row.Column) bool { return c.Unreadable }) {
-		return nil, fmt.Errorf("%w: a policy needs SELECT on all columns of %s", query.ErrDefinition, t.name)
+	if err := checkPolicyColumns(tp.def.Name, tp.policy, def); err != nil {
+		return nil, err
 	}
 	tp.use.always.shorten(q.Definition.Every)
 	tp.use.ifPartial.shorten(catalog.intervals.forUnknownBoundaries(q))

@@ -23,7 +23,7 @@ func (e *Engine) DeclareSet(s query.Set) error {
 
 func (d *declarations) declareSet(s query.Set) error {
 	if err := s.Check(); err != nil {
-		return fmt.Errorf("set %q: %w", s.Name, err)
+		return query.Errorf("set", s.Name, "%w", err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

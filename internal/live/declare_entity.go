@@ -3,7 +3,6 @@ package live
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +24,7 @@ type Entity struct {
 	PolicyColumns          []string
 	Columns                []string
 	SkipDropped            bool
+	Hide                   []string // what a file has left out of Columns on purpose
 	Writable               []string
 	Write                  string
 	Insert, Update, Delete string
@@ -37,6 +37,17 @@ type Entity struct {
 	ImportedPolicies       string
 	Unfiltered             bool
 	Accept                 []string
+}
+
+// EntityRule is a condition of an entity, with its key in a configuration file.
+type EntityRule struct{ Key, Condition string }
+
+// Rules returns all conditions that an entity can have, including the empty ones.
+func (en Entity) Rules() []EntityRule {
+	return []EntityRule{
+		{"write", en.Write}, {"insert", en.Insert}, {"update", en.Update},
+		{"update_check", en.UpdateCheck}, {"delete", en.Delete}, {"visible", en.Visible},
+	}
 }
 
 // expectation says what the entity needs of a table on which row-level security is not enabled.
@@ -75,7 +86,7 @@ func (e *Engine) DeclareEntity(en Entity) error {
 
 func (d *declarations) declareEntity(en Entity) error {
 	refuse := func(format string, args ...any) error {
-		return fmt.Errorf("entity %q: %s", en.Name, fmt.Sprintf(format, args...))
+		return query.Errorf("entity", en.Name, format, args...)
 	}
 	if en.Name == "" || en.From == "" {
 		return refuse("an entity needs a name and a table")
@@ -122,7 +133,7 @@ func (d *declarations) declareEntity(en Entity) error {
 		d.entities.intervals = with(d.entities.intervals, en.Name, en.Every)
 	}
 	d.names.Entities = with(d.names.Entities, en.Name, query.Visibility{
-		From: en.From, Visible: en.Visible, Policy: en.Policy != nil, RowSecurity: en.RowSecurity, Columns: en.Columns,
+		From: en.From, Visible: en.Visible, Policy: en.Policy != nil, RowSecurity: en.RowSecurity, Columns: en.Columns, Hide: en.Hide,
 		Write: en.Write, Update: en.Update, UpdateCheck: en.UpdateCheck,
 	})
 	return nil
@@ -149,10 +160,10 @@ func (e *Engine) DeclareOver(entity string, def query.Definition, policy Policy)
 func (d *declarations) declareOver(entity string, def query.Definition, policy Policy) error {
 	en, known := d.entity(entity)
 	if !known {
-		return fmt.Errorf("query %q: there is no entity %q", def.Name, entity)
+		return query.Errorf("query", def.Name, "there is no entity %q", entity)
 	}
 	if def.From != "" {
-		return fmt.Errorf("query %q: entity %q names the table: leave From out", def.Name, entity)
+		return query.Errorf("query", def.Name, "entity %q names the table: leave From out", entity)
 	}
 	def.From, def.EntityVisible = en.From, en.Visible
 	if def.Columns == nil {
@@ -160,7 +171,7 @@ func (d *declarations) declareOver(entity string, def query.Definition, policy P
 	}
 	for _, c := range def.Columns {
 		if en.Columns != nil && !slices.Contains(en.Columns, c) {
-			return fmt.Errorf("query %q: entity %q does not show column %q", def.Name, entity, c)
+			return query.Errorf("query", def.Name, "entity %q does not show column %q", entity, c)
 		}
 	}
 	return d.declare(def, both(en.Policy, policy), entity)
@@ -170,11 +181,11 @@ func (d *declarations) declareOver(entity string, def query.Definition, policy P
 // belongs to an entity.
 func (d *declarations) ownTableLocked(def query.Definition) error {
 	if err := sqldialect.Check(d.db.Engine()); err != nil {
-		return fmt.Errorf("%w: query %q: %w", query.ErrDefinition, def.Name, err)
+		return query.Invalidf("query", def.Name, "%w", err)
 	}
 	table := d.tableName(def.From)
 	if of, known := d.entities.tables[table]; known && of == "" {
-		return fmt.Errorf("query %q: the table %s belongs to an entity: name the entity instead", def.Name, def.From)
+		return query.Errorf("query", def.Name, "the table %s belongs to an entity: name the entity instead", def.From)
 	}
 	d.entities.tables[table] = def.Name
 	return nil

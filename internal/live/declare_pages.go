@@ -3,7 +3,6 @@ package live
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 
 	"github.com/tidewire/tidewire/internal/query"
 )
@@ -66,10 +65,10 @@ func (d *declarations) newVariant(of *template, w variant) *template {
 // cursor from the shape, and only an entity says which columns they may learn about.
 func checkWindows(def query.Definition, entity string) error {
 	if len(def.Filter)+len(def.Sort) > 0 && entity == "" {
-		return fmt.Errorf("%w: query %q: filter and sort need an entity, in place of from or sql", query.ErrDefinition, def.Name)
+		return query.Invalidf("query", def.Name, "filter and sort need an entity, in place of from or sql")
 	}
 	if def.Page != (query.Page{}) && entity == "" {
-		return fmt.Errorf("%w: query %q: page needs an entity", query.ErrDefinition, def.Name)
+		return query.Invalidf("query", def.Name, "page needs an entity")
 	}
 	return nil
 }

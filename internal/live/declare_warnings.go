@@ -67,9 +67,6 @@ const warningsRetry = 30 * time.Second
 func (e *Engine) Verify(ctx context.Context) error { return e.declared.verify(ctx) }
 
 func (d *declarations) verify(ctx context.Context) error {
-	if err := d.requireZones(ctx); err != nil {
-		return err
-	}
 	if err := d.check(ctx); err != nil {
 		return err
 	}

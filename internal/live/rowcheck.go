@@ -142,10 +142,7 @@ func (c *rowChecks) plan(ctx context.Context, rule rowcheck.Rule) (*plan, error)
 // compileProblem words the error of a hidden query for the author of the row guard, who has written
 // no query, and whose write condition the compiler calls visible.
 func compileProblem(tp *template, err error) string {
-	problem := err.Error()
-	if _, rest, named := strings.Cut(problem, fmt.Sprintf("query %q: ", tp.def.Name)); named {
-		problem = strings.TrimPrefix(rest, "query: ")
-	}
+	problem := query.ReasonOf(tp.def.Name, err)
 	if rest, ofWrite := strings.CutPrefix(problem, "visible"); ofWrite {
 		problem = "write" + rest
 	}

@@ -57,7 +57,7 @@ func (d *docket) inTurn(ctx context.Context, work func() error) error {
 // declare makes a declaration. describe appends it to those that the verdict reads.
 func (n *Node) declare(describe func(*declared.All), apply func() error) error {
 	if n.opts.Judged {
-		return apply()
+		return asInvalid(apply())
 	}
 	ctx, d := context.Background(), &n.docket
 	return d.inTurn(ctx, func() error {
@@ -69,13 +69,30 @@ func (n *Node) declare(describe func(*declared.All), apply func() error) error {
 			}
 		}
 		if err := apply(); err != nil {
-			return err
+			return asInvalid(err)
 		}
 		d.all = next
 		d.refusal = nil
 		return nil
 	})
 }
+
+// asInvalid gives an error of a declaration, which may be nil, the code CONFIG_INVALID.
+func asInvalid(err error) error {
+	if err == nil || isRefusal(err) {
+		return err
+	}
+	return codedError{&wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}, err}
+}
+
+// codedError wraps a cause without repeating its text, as [wire.Error.Err] would.
+type codedError struct {
+	coded *wire.Error
+	cause error
+}
+
+func (e codedError) Error() string   { return e.coded.Error() }
+func (e codedError) Unwrap() []error { return []error{e.coded, e.cause} }
 
 // declarePattern is declare for a pattern, whose row guard may be nil.
 func (n *Node) declarePattern(g declared.GuardedPattern, guard Guard, row *RowGuard, apply func() error) error {
@@ -113,6 +130,9 @@ func (n *Node) requireVerdict(ctx context.Context) error {
 			return d.refusal
 		}
 		err := n.judge(ctx, d.all)
+		if err == nil {
+			err = n.refuseMistakes(ctx)
+		}
 		if isRefusal(err) {
 			d.refusal = err
 		}

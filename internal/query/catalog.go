@@ -37,7 +37,8 @@ type Visibility struct {
 	Policy bool
 	// RowSecurity means that PostgreSQL's policies decide about its rows as well.
 	RowSecurity bool
-	// Columns are those that it shows. Nil means all but those in Hide and the secret ones.
+	// Columns are those that it shows. Nil means all but the secret ones. Hide has those that the
+	// user has left out, in place of listing the others.
 	Columns, Hide []string
 	// Implicit is as in [Definition].
 	Implicit bool

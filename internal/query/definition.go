@@ -229,7 +229,7 @@ func Compile(def Definition, table *row.Table) (*Query, error) {
 // CompileWith is [Compile] for a definition that may have subqueries and call rules.
 func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, error) {
 	if err := sqldialect.Check(table.Engine); err != nil {
-		return nil, fmt.Errorf("%w: query %q: %w", ErrDefinition, def.Name, err)
+		return nil, Invalidf("query", def.Name, "%w", err)
 	}
 	if def.SQL == "" { // A sql query may have neither of these.
 		def.Visible, def.EntityVisible = Restriction(def.Visible), Restriction(def.EntityVisible)
@@ -243,9 +243,9 @@ func CompileWith(def Definition, table *row.Table, catalog Catalog) (*Query, err
 	if err := compile(); err != nil {
 		var at *SyntaxError
 		if errors.As(err, &at) || errors.As(err, new(tableError)) || errors.Is(err, ErrDefinition) {
-			return nil, fmt.Errorf("query %q: %w", def.Name, err)
+			return nil, Errorf("query", def.Name, "%w", err)
 		}
-		return nil, fmt.Errorf("%w: query %q: %w", ErrDefinition, def.Name, err)
+		return nil, Invalidf("query", def.Name, "%w", err)
 	}
 	if q.needsInterval && def.Every == 0 {
 		def.Every = assumedEvery

@@ -69,6 +69,21 @@ func (o *origin) offline() splitter {
 // the query several times, with the catalog that the query was compiled with.
 func (q *Query) Split() *Split { return q.origin.parts.split() }
 
+// WithoutEntityRule returns the query against which clients match rows, since they have only rows
+// that they may see. It compiles like [Query.Split]. A query under policies stays as it is.
+func (q *Query) WithoutEntityRule() (*Query, error) {
+	parts := q.origin.parts
+	if parts.def.EntityVisible == "" || len(q.RowSecurity) > 0 {
+		return q, nil
+	}
+	parts.def.EntityVisible = ""
+	bare, err := CompileWith(parts.def, parts.table, parts.catalog)
+	if err == nil {
+		bare.Class, bare.Reason = q.Class, q.Reason
+	}
+	return bare, err
+}
+
 // Prove returns nil if the query gains nothing by proofs and checks. It compiles like
 // [Query.Split].
 func (q *Query) Prove() *Proved { return q.origin.parts.prove() }

@@ -41,7 +41,7 @@ func (c *compiler) listOf(entity string) Visibility {
 
 // omitsSecret reports whether a column is hidden only because it looks secret.
 func (v Visibility) omitsSecret(c row.Column) bool {
-	isUnlisted := v.Columns == nil || v.Implicit && slices.Contains(v.Columns, c.Name)
+	isUnlisted := v.Columns == nil || len(v.Hide) > 0 || v.Implicit && slices.Contains(v.Columns, c.Name)
 	return c.Secret && isUnlisted && !slices.Contains(v.Hide, c.Name)
 }
 

@@ -108,12 +108,12 @@ var ErrUnreachable = errors.New(string(postgres.CodeUnreachable))
 // Away reports whether an error means that the server does not answer yet. It is false if the
 // server refuses a password, a database or a setting.
 func Away(err error) bool {
-	for _, other := range []error{postgres.ErrConfig, mysql.ErrConfig, pglog.ErrConfig, redis.ErrConfig, nats.ErrConfig, errUnfit, feed.ErrNoTable, feed.ErrTableUnfit, feed.ErrStatement, query.ErrDefinition} {
+	for _, other := range []error{postgres.ErrConfig, mysql.ErrConfig, pglog.ErrConfig, redis.ErrConfig, nats.ErrConfig, errUnfit} {
 		if errors.Is(err, other) {
 			return false
 		}
 	}
-	if _, fatal := errors.AsType[*postgres.Error](err); fatal {
+	if _, fatal := errors.AsType[*postgres.Error](err); fatal || query.IsMistake(err) {
 		return false
 	}
 	var refused interface{ SQLState() string }

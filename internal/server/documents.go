@@ -36,22 +36,22 @@ func declareDocuments(tw *node.Node, env guards, cfg config.Config) error {
 }
 
 // DescribeDocument checks the tables of a declaration: see [documents.Describe].
-func DescribeDocument(ctx context.Context, db feed.Database, cfg config.Config, d config.Document) (documents.Tables, error) {
-	return documents.Describe(catalogOf(ctx, db, cfg), db.Engine(), d.Options())
+func DescribeDocument(ctx context.Context, tw *node.Node, db feed.Database, d config.Document) (documents.Tables, error) {
+	return documents.Describe(tw.DeclaredCatalog(ctx).Catalog, db.Engine(), d.Options())
 }
 
 // verifyDocuments returns an error for each declaration that does not fit its tables. It passes
 // over those whose entity is not among the declared ones, which has its own error.
-func verifyDocuments(ctx context.Context, db feed.Database, cfg config.Config, declared map[string]node.Entity) (refused []error) {
+func verifyDocuments(ctx context.Context, tw *node.Node, db feed.Database, cfg config.Config, valid Declared) (refused []error) {
 	for i, d := range cfg.Documents {
-		if _, known := declared[d.Row.Entity]; !known || db == nil {
+		if !valid.hasEntity(d.Row.Entity) || db == nil {
 			continue
 		}
-		_, err := DescribeDocument(ctx, db, cfg, d)
+		_, err := DescribeDocument(ctx, tw, db, d)
 		if errors.Is(err, documents.ErrUnfit) {
 			refused = append(refused, config.Errorf("documents[%d] %q: %v (tidewire doctor prints a table that fits)", i, d.Pattern, err))
 		} else if err != nil {
-			refused = append(refused, fmt.Errorf("documents[%d] %q: %w", i, d.Pattern, err))
+			refused = append(refused, fmt.Errorf("documents[%d] %q: %w", i, d.Pattern, MarkOutage(db, err)))
 		}
 	}
 	return refused

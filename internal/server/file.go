@@ -14,13 +14,23 @@ import (
 // it declares anything, so that all reject the same files with the same words.
 
 // checkFile returns the mistakes in the names of a configuration.
-func checkFile(cfg config.Config, catalog query.Catalog) []error {
-	return slices.Concat(checkConditions(cfg, catalog), checkReferences(cfg, catalog))
+func checkFile(all declared.All) []error {
+	names := query.Catalog{Entities: map[string]query.Visibility{}, Rules: map[string]query.Rule{}, Sets: map[string]query.Set{}}
+	for _, e := range all.Entities {
+		names.Entities[e.Name] = query.Visibility{}
+	}
+	for _, r := range all.Rules {
+		names.Rules[r.Name] = r.Definition()
+	}
+	for _, s := range all.Sets {
+		names.Sets[s.Name] = s.Definition()
+	}
+	return slices.Concat(checkConditions(all, names), checkReferences(all, names))
 }
 
 // checkConditions checks the syntax and the names of every condition.
-func checkConditions(cfg config.Config, catalog query.Catalog) (errs []error) {
-	for _, c := range cfg.Declared().Conditions() {
+func checkConditions(all declared.All, catalog query.Catalog) (errs []error) {
+	for _, c := range all.Conditions() {
 		place := query.InAccessRule
 		switch {
 		case strings.TrimSpace(c.SQL) == "":
@@ -31,20 +41,20 @@ func checkConditions(cfg config.Config, catalog query.Catalog) (errs []error) {
 			place = query.InRequest
 		}
 		if err := catalog.CheckNames(c.Key, c.SQL, place, c.Args); err != nil {
-			errs = append(errs, config.Errorf("%s: %s", cfg.Declared().Find(c.Kind, c.Name), reason(err, c.Name)))
+			errs = append(errs, placed(all.Find(c.Kind, c.Name), err))
 		}
 	}
 	return errs
 }
 
 // checkReferences checks the entities that includes and mutations name, and the size of includes.
-func checkReferences(cfg config.Config, catalog query.Catalog) (errs []error) {
+func checkReferences(all declared.All, catalog query.Catalog) (errs []error) {
 	isUnknown := func(entity string) bool {
 		_, known := catalog.Entities[entity]
 		return entity != "" && !known
 	}
-	for i, q := range cfg.Queries {
-		if slices.ContainsFunc(cfg.Queries[:i], func(earlier declared.Query) bool { return earlier.Name == q.Name }) {
+	for i, q := range all.Queries {
+		if slices.ContainsFunc(all.Queries[:i], func(earlier declared.Query) bool { return earlier.Name == q.Name }) {
 			errs = append(errs, config.Errorf("queries[%d] %q: declared twice", i, q.Name))
 		}
 		for n, include := range q.AllIncludes() {
@@ -59,7 +69,7 @@ func checkReferences(cfg config.Config, catalog query.Catalog) (errs []error) {
 			}
 		}
 	}
-	for i, m := range cfg.Mutations {
+	for i, m := range all.Mutations {
 		plain := m.PlainWrites()
 		if n := slices.IndexFunc(plain, func(w declared.Mutation) bool { return isUnknown(w.Entity) }); n >= 0 {
 			errs = append(errs, config.Errorf("mutations[%d] %q: there is no entity %q", i, m.Name, plain[n].Entity))

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,11 +27,14 @@ func (d Declared) MixedTimes(ctx context.Context, db feed.Database) (found []fin
 	}
 	seen := map[row.Name][]string{}
 	plain := d.plainWrites()
-	for _, entity := range slices.Sorted(maps.Keys(d.tables)) {
-		t := d.tables[entity]
+	for _, e := range d.Entities {
+		t := TableOf(ctx, db, e)
+		if t == nil {
+			continue
+		}
 		for _, c := range t.Columns {
 			stamped := slices.ContainsFunc(plain, func(m DeclaredMutation) bool {
-				return m.Entity == entity && writesNow(m.Mutation, c) || sqlWritesNow(m.SQL, t, c)
+				return m.Entity == e.Name && writesNow(m.Mutation, c) || sqlWritesNow(m.SQL, t, c)
 			})
 			if !stamped || slices.Contains(seen[t.Name], c.Name) {
 				continue

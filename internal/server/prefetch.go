@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/feed"
-	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/server/config"
 )
 
@@ -19,32 +18,20 @@ func Prefetch(ctx context.Context, db feed.Database, cfg config.Config) context.
 	if db == nil || ctx.Value(prefetchedKey{}) != nil {
 		return ctx
 	}
-	return context.WithValue(dbschema.Prefetch(ctx, db, declaredTables(db, cfg)), prefetchedKey{}, true)
+	return context.WithValue(dbschema.Prefetch(ctx, db, cfg.Declared().Tables()), prefetchedKey{}, true)
 }
 
-// describeForCompilers is [Prefetch], except that the database itself does not answer from the
+// DescribeForCompilers is [Prefetch], except that the database itself does not answer from the
 // context. A running node that plans its policies with that context thus reads the present catalog.
-func describeForCompilers(ctx context.Context, db feed.Database, cfg config.Config) context.Context {
+func DescribeForCompilers(ctx context.Context, db feed.Database, cfg config.Config) context.Context {
 	if ctx.Value(prefetchedKey{}) != nil {
 		return ctx
 	}
-	names := declaredTables(db, cfg)
+	names := cfg.Declared().Tables()
 	prefetched := feed.Prefetch(ctx, db, names)
 	ctx = dbschema.Begin(ctx, db, names)
 	for _, name := range names {
 		_, _ = dbschema.In(ctx, db).Table(prefetched, name) // Whoever needs the table meets the error.
 	}
 	return ctx
-}
-
-func declaredTables(db feed.Database, cfg config.Config) (names []row.Name) {
-	for _, e := range cfg.Entities {
-		names = append(names, row.ParseName(db.Engine(), e.From))
-	}
-	for _, q := range cfg.Queries {
-		if q.From != "" {
-			names = append(names, row.ParseName(db.Engine(), q.From))
-		}
-	}
-	return names
 }

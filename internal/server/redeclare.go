@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"reflect"
 	"slices"
 
@@ -49,11 +48,10 @@ func (s *Server) redeclare(ctx context.Context, next config.Config, verdict Verd
 	calls := slices.ContainsFunc(cfg.Mutations, func(m declared.Mutation) bool { return m.Call != "" })
 
 	var staged *node.Node
-	declared := s.Declared
 	if changed || rotated && calls {
 		err := s.rehearse(ctx, cfg, verdict)
 		if err == nil {
-			staged, declared, err = s.stage(ctx, cfg, s.database)
+			staged, err = s.stage(ctx, cfg, s.database)
 		}
 		if err != nil {
 			return err
@@ -65,7 +63,6 @@ func (s *Server) redeclare(ctx context.Context, next config.Config, verdict Verd
 		}
 	}
 	s.Loaded = cfg
-	s.Declared = declared
 	if staged == nil {
 		return nil
 	}
@@ -82,7 +79,7 @@ func (s *Server) rehearse(ctx context.Context, cfg config.Config, verdict Verdic
 		return err
 	}
 	defer closeDB()
-	tw, _, err := s.stage(ctx, cfg, db)
+	tw, err := s.stage(ctx, cfg, db)
 	if err != nil {
 		return err
 	}
@@ -90,19 +87,18 @@ func (s *Server) rehearse(ctx context.Context, cfg config.Config, verdict Verdic
 }
 
 // stage returns a node that has only the declarations.
-func (s *Server) stage(ctx context.Context, cfg config.Config, db feed.Database) (*node.Node, Declared, error) {
+func (s *Server) stage(ctx context.Context, cfg config.Config, db feed.Database) (*node.Node, error) {
 	opts := node.Options{Database: db, SubquerySchema: dburl.Schema(string(cfg.Database)), Logger: s.Log, Judged: true}
 	opts.RowSecurity = node.RowSecurity(cfg.Postgres.RowSecurity)
 	s.useWebhooks(&opts, cfg)
 	tw, err := node.New(opts)
 	if err != nil {
-		return nil, Declared{}, config.InKeys(err)
+		return nil, config.InKeys(err)
 	}
 	if err := declare(tw, cfg, nil, s.app); err != nil {
-		return nil, Declared{}, err
+		return nil, err
 	}
-	declared, rejected := declareAll(ctx, tw, db, cfg, s.app, nil)
-	return tw, declared, errors.Join(rejected...)
+	return tw, declareToServe(ctx, tw, db, cfg, s.app)
 }
 
 // unchangedQueries returns nil if anything has changed that queries can share, such as an entity.

@@ -23,10 +23,10 @@ func rowGuardOf(tw *node.Node, guard node.Guard, row declared.RowGuard) (node.Gu
 
 // verifyRowGuards returns an error for each row guard that does not fit its pattern or its entity.
 // It passes over those whose entity is not among the declared ones, which has its own error.
-func verifyRowGuards(ctx context.Context, tw *node.Node, cfg config.Config, declared map[string]node.Entity) (refused []error) {
+func verifyRowGuards(ctx context.Context, tw *node.Node, cfg config.Config, valid Declared) (refused []error) {
 	guards := tw.RowGuards()
 	for _, g := range cfg.RowGuards() {
-		if _, known := declared[g.Row.Entity]; !known {
+		if !valid.hasEntity(g.Row.Entity) {
 			continue
 		}
 		rule, err := rowguard.NewRule(g.List, g.Pattern, g.Row.Options())

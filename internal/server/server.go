@@ -45,9 +45,8 @@ type Server struct {
 	apiKeys, backendKeys *keyring
 
 	// Owned by reload.
-	Loaded   config.Config
-	Declared Declared // of the configuration in force
-	Level    *slog.LevelVar
+	Loaded config.Config
+	Level  *slog.LevelVar
 
 	database     feed.Database
 	connections  *connectionHealth
@@ -82,11 +81,9 @@ func assemble(ctx context.Context, cfg config.Config, dev *Development, kept *St
 	if err != nil {
 		return nil, err
 	}
-	declared, refused := declareAll(ctx, s.Node, db, cfg, s.app, nil)
-	if len(refused) > 0 {
-		return nil, errors.Join(refused...)
+	if err := declareToServe(ctx, s.Node, db, cfg, s.app); err != nil {
+		return nil, err
 	}
-	s.Declared = declared
 	return s, nil
 }
 

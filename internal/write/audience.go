@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -72,7 +71,7 @@ func (w *Write) Respond(
 		return attempt(ctx)
 	}
 	if err := a.prepare(ctx); err != nil {
-		return mutation.Answer{}, fmt.Errorf("%s: %w", w.title(), err)
+		return mutation.Answer{}, w.errorf("%w", err)
 	}
 	ctx = a.prepareWhere(ctx)
 	if len(a.scopes) == 0 && (a.returning == nil || a.returning.statements == nil) {

@@ -114,5 +114,5 @@ func (w *Write) verifyRequired(ctx context.Context, p *plan) error {
 	if err != nil || slices.ContainsFunc(triggers, func(t sqldialect.Trigger) bool { return t.FillsInserts }) {
 		return err
 	}
-	return fmt.Errorf("%s: %w: %s", w.title(), feed.ErrStatement, missing)
+	return w.errorf("%w: %s", feed.ErrStatement, missing)
 }

@@ -52,12 +52,12 @@ func (r *Requirement) named(err error) error {
 	if at, ok := errors.AsType[*query.SyntaxError](err); ok {
 		renamed := *at
 		renamed.Part = "require"
-		return fmt.Errorf("mutation %q: %w", r.name, &renamed)
+		return query.Errorf("mutation", r.name, "%w", &renamed)
 	}
 	if cause := errors.Unwrap(err); cause != nil && errors.Is(cause, feed.ErrNoTable) {
 		err = cause
 	}
-	return fmt.Errorf("mutation %q: require: %w", r.name, err)
+	return query.Errorf("mutation", r.name, "require: %w", err)
 }
 
 // Prepare compiles the condition. The error wraps [query.ErrDefinition] or [feed.ErrNoTable] if it

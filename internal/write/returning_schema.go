@@ -133,7 +133,7 @@ func (w *Write) checkReturning(ctx context.Context) error {
 			continue
 		}
 		if _, err := w.checkReturned(ctx, db, n); err != nil {
-			return fmt.Errorf("%s: %w", w.title(), err)
+			return w.errorf("%w", err)
 		}
 	}
 	return nil

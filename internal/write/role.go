@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/sqltx"
 	"github.com/tidewire/tidewire/internal/db/survey"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/rls/rlsplan"
 	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/mutation"
@@ -57,7 +58,7 @@ func (w *Write) policyPlans(ctx context.Context) (*rlsplan.Set, error) {
 	}
 	set, err := watcher.Plans(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("mutation %q: %w", w.name, catalogError(ctx, err))
+		return nil, query.Errorf("mutation", w.name, "%w", catalogError(ctx, err))
 	}
 	return set, nil
 }
@@ -77,7 +78,7 @@ func (w *Write) withUpdatePlans(ctx context.Context, present *rlsplan.Set) (*rls
 	}
 	set, err := source.PlansWith(ctx, needs)
 	if err != nil {
-		return nil, fmt.Errorf("mutation %q: %w", w.name, catalogError(ctx, err))
+		return nil, query.Errorf("mutation", w.name, "%w", catalogError(ctx, err))
 	}
 	return set, nil
 }
@@ -219,10 +220,10 @@ func (w *Write) switchRole(ctx context.Context, tx Tx, in input) error {
 	switcher, ok := tx.(sqlrole.Switcher)
 	watcher := w.watcher(ctx)
 	if !ok || watcher == nil {
-		return fmt.Errorf("mutation %q: the transaction cannot switch to the role of the actor", w.name)
+		return query.Errorf("mutation", w.name, "the transaction cannot switch to the role of the actor")
 	}
 	if err := watcher.Check(); err != nil {
-		return fmt.Errorf("mutation %q: row security: %w", w.name, err)
+		return query.Errorf("mutation", w.name, "row security: %w", err)
 	}
 	identity, err := w.sqlIdentity(ctx, in.actor)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/live"
+	"github.com/tidewire/tidewire/internal/query"
 )
 
 const (
@@ -121,22 +122,22 @@ func NewSteps(name string, def Definition, entity func(name string) (live.Entity
 	if def.Steps == nil {
 		own, found := entity(def.Entity)
 		if !found && def.Entity != "" {
-			return nil, fmt.Errorf("mutation %q: there is no entity %q", name, def.Entity)
+			return nil, query.Errorf("mutation", name, "there is no entity %q", def.Entity)
 		}
 		return New(name, def, own, db)
 	}
 	if err := def.Check(); err != nil {
-		return nil, fmt.Errorf("mutation %q: %w", name, err)
+		return nil, query.Errorf("mutation", name, "%w", err)
 	}
 	if err := sqldialect.Check(db.Engine()); err != nil {
-		return nil, fmt.Errorf("mutation %q: %w", name, err)
+		return nil, query.Errorf("mutation", name, "%w", err)
 	}
 	w := newWrite(name, def, live.Entity{}, db)
 	w.steps, _ = parseSteps(def.Steps) // Check has reported its errors.
 	for _, s := range w.steps {
 		own, found := entity(s.Entity)
 		if !found {
-			return nil, fmt.Errorf("mutation %q: %s: there is no entity %q", name, s.label(), s.Entity)
+			return nil, query.Errorf("mutation", name, "%s: there is no entity %q", s.label(), s.Entity)
 		}
 		w.addWrites(s, own)
 	}

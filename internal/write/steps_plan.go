@@ -22,13 +22,13 @@ func (w *Write) prepareSteps(ctx context.Context) error {
 		}
 		for _, ref := range s.references {
 			if err := ref.check(); err != nil {
-				return fmt.Errorf("%s: %w: $%s: %w", s.writes()[0].title(), query.ErrDefinition, ref.param(), err)
+				return s.writes()[0].errorf("%w: $%s: %w", query.ErrDefinition, ref.param(), err)
 			}
 		}
 	}
 	for _, m := range w.matchers() {
 		if _, err := m.prepare(ctx); err != nil {
-			return fmt.Errorf("%s: %w", m.write.title(), err)
+			return m.write.errorf("%w", err)
 		}
 	}
 	return nil
@@ -50,12 +50,13 @@ func (r reference) check() error {
 	return nil
 }
 
-// title names the write in errors.
-func (w *Write) title() string {
+// errorf returns an error that names the write.
+func (w *Write) errorf(format string, args ...any) error {
+	err := fmt.Errorf(format, args...)
 	if w.inSteps {
-		return fmt.Sprintf("mutation %q: %s", w.name, w.step.label())
+		return query.Errorf("mutation", w.name, "%s: %w", w.step.label(), err)
 	}
-	return fmt.Sprintf("mutation %q", w.name)
+	return query.Errorf("mutation", w.name, "%w", err)
 }
 
 // updatesForUpsert reports whether the write is the half of an upsert for an existing record.

@@ -138,7 +138,7 @@ func (w *Write) CheckLocks(ctx context.Context) error {
 			return catalogError(ctx, err)
 		}
 		if len(grants) > 0 {
-			return fmt.Errorf("%s: %w", w.title(), misdeclared(
+			return w.errorf("%w", misdeclared(
 				"%s, and the role may not lock rows of %s: run %s; or write strict: false in the entity",
 				w.whyStrict(), table.Table, grants[0][0].Text()))
 		}

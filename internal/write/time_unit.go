@@ -3,7 +3,6 @@ package write
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
@@ -40,7 +39,7 @@ func (w *Write) sampleUnits(ctx context.Context) error {
 		unit, err := timeformat.Unit(ctx, sqldialect.Latest{DB: w.db}, p.table, c)
 		// A migration may have invalidated the statement, which the transaction will notice.
 		if err != nil && kept.Format == "" && !errors.Is(err, feed.ErrStatement) {
-			return fmt.Errorf("%s: %w", w.title(), err)
+			return w.errorf("%w", err)
 		}
 		if unit != "" {
 			kept.Format = unit

@@ -2,7 +2,6 @@ package write
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -49,7 +48,7 @@ func (w *Write) Verify(ctx context.Context) error {
 		s = p.deleteSQL(old)
 	}
 	if _, err := db.CheckSQL(ctx, s.String()); err != nil {
-		return fmt.Errorf("%s: %w", w.title(), err)
+		return w.errorf("%w", err)
 	}
 	return w.verifyRequired(ctx, p)
 }

@@ -138,7 +138,7 @@ func (w *Write) checkWhere(ctx context.Context, shown *exposure.Columns) error {
 	isAllowed := func(*exposure.View) bool { return true }
 	for _, m := range w.matchers() {
 		if err := m.checkExposure(ctx, shown, isOpen, isAllowed); err != nil {
-			return fmt.Errorf("%s: %w", m.write.title(), cmp.Or(unknown, err))
+			return m.write.errorf("%w", cmp.Or(unknown, err))
 		}
 	}
 	return nil

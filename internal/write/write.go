@@ -143,7 +143,7 @@ type Write struct {
 // New checks a declaration as far as that needs no database. entity is the one that it names.
 func New(name string, def Definition, entity live.Entity, db feed.Database) (*Write, error) {
 	refuse := func(format string, args ...any) (*Write, error) {
-		return nil, fmt.Errorf("mutation %q: %s", name, fmt.Sprintf(format, args...))
+		return nil, query.Errorf("mutation", name, format, args...)
 	}
 	switch err := def.Check(); {
 	case err != nil:
@@ -246,11 +246,11 @@ func (w *Write) replan(ctx context.Context) error {
 		if ran {
 			err = catalogError(ctx, err)
 		}
-		return fmt.Errorf("%s: %w", w.title(), err)
+		return w.errorf("%w", err)
 	}
 	p, err := w.compile(ctx, described, table, policies)
 	if err != nil {
-		return fmt.Errorf("%s: %w", w.title(), err)
+		return w.errorf("%w", err)
 	}
 	p.schema, p.replaces = schema, p.dialect().ReplacesRows(schema)
 	p.version = version
@@ -274,7 +274,7 @@ func (w *Write) check(ctx context.Context) error {
 			if again {
 				err = outdated(catalogError(ctx, err))
 			}
-			return fmt.Errorf("mutation %q: sql[%d]: %w", w.name, i, sqlinfo.NameParams(err, s.params))
+			return query.Errorf("mutation", w.name, "sql[%d]: %w", i, sqlinfo.NameParams(err, s.params))
 		}
 	}
 	w.kinds.Store(&kinds)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/tidewire/tidewire/internal/db/feed"
 )
 
 // The server cannot compare a column with a text that its character set lacks, as an emoji in
@@ -27,12 +29,15 @@ func (*Database) IsBadValue(err error) bool {
 // IsBadParameter reports whether an error is that of a type which has rejected a parameter.
 func (*Database) IsBadParameter(err error) bool { return number(err) == errUnconvertible }
 
-// CheckCollations returns an error if a statement compares columns whose collations do not go
+// CheckSelects returns an error for each statement that compares columns whose collations do not go
 // together, so that it can never run. Any other failure is left to the statement's execution.
-func (d *Database) CheckCollations(ctx context.Context, sql string) error {
-	switch err := d.tryToPrepare(ctx, sql); number(err) {
-	case errMixOfTwo, errMixOfThree, errMixOfMany:
-		return fmt.Errorf("%w; give the compared columns the same collation", err)
+func (d *Database) CheckSelects(ctx context.Context, selects []string) map[string]error {
+	failures := map[string]error{}
+	for _, sql := range selects {
+		switch err := d.tryToPrepare(ctx, sql); number(err) {
+		case errMixOfTwo, errMixOfThree, errMixOfMany:
+			failures[sql] = fmt.Errorf("%w: %w; give the compared columns the same collation", feed.ErrStatement, err)
+		}
 	}
-	return nil
+	return failures
 }

@@ -26,10 +26,6 @@ func (d *Database) IsPooled() bool { return d.pooled }
 // CheckPooler returns the problems with the settings that a pooler's sessions had at the start.
 func (d *Database) CheckPooler() []finding.Finding { return d.pooler.findings() }
 
-// HasUnknownZone reports whether the database's time zone is not UTC, while no option says whether
-// its timestamp columns hold UTC.
-func (d *Database) HasUnknownZone() bool { return d.unknownZone != "" }
-
 // IsBadValue reports whether an error is that of a type which has rejected a value.
 func (*Database) IsBadValue(err error) bool { return isBadValue(err) }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,10 +20,22 @@ const (
 	lockNotAvailable = "55P03"
 )
 
-// ValidSelects checks many SELECT statements in few round trips, without running them. It returns
-// those that it has found valid. The others may be valid too, and need a check of their own. It
-// gives up at a locked table.
-func (d *Database) ValidSelects(ctx context.Context, selects []string) ([]string, error) {
+// CheckSelects prepares many SELECT statements in few round trips, without running them. It returns
+// the errors of [Database.CheckSQL] by statement.
+func (d *Database) CheckSelects(ctx context.Context, selects []string) map[string]error {
+	valid, _ := d.validSelects(ctx, selects) // The others meet the error again.
+	failures := map[string]error{}
+	for _, sql := range selects {
+		if !slices.Contains(valid, sql) {
+			_, failures[sql] = d.CheckSQL(ctx, sql)
+		}
+	}
+	return failures
+}
+
+// validSelects returns the statements that it has found valid together. The others may be valid
+// too. It gives up at a locked table.
+func (d *Database) validSelects(ctx context.Context, selects []string) ([]string, error) {
 	return bulk.Passing(selects, selectsPerCheck, func(group []string) (bool, error) {
 		sql, err := combineSelects(group)
 		if err != nil {

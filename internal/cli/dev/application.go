@@ -54,7 +54,7 @@ func describeApplication(ctx context.Context, cfg config.Config, s *server.Serve
 		}
 		all = append(all, d)
 	}
-	for _, m := range s.Declared.Mutations {
+	for _, m := range server.Drafts(s.Node, cfg) {
 		all = append(all, devDeclaration{
 			Kind: "mutation", Name: m.Name, Guard: m.Guard, Call: m.Write == nil,
 			Inputs: mutationInputs(ctx, m), Rules: cfg.Declared().RulesOf(m.Mutation),
@@ -96,9 +96,8 @@ func mutationInputs(ctx context.Context, m server.DeclaredMutation) (inputs []de
 	if m.Write == nil {
 		return nil
 	}
-	w := m.Trial()
-	_ = w.Prepare(ctx) // After an error, only some inputs or their types are missing.
-	described, _ := w.Inspect(ctx)
+	_ = m.Write.Prepare(ctx) // After an error, only some inputs or their types are missing.
+	described, _ := m.Write.Inspect(ctx)
 	for _, p := range described.Params {
 		input := devInput{Name: p.Name, Type: typegen.TypeOf(p.Type), Optional: p.Optional, Null: p.Null}
 		if p.List {

@@ -25,7 +25,7 @@ func describeMutations(ctx context.Context, cfg config.Config, declared []server
 	all := map[string]testMutation{}
 	for _, m := range declared {
 		described := testMutation{Rules: append([]string{"guard: " + m.Guard}, cfg.Declared().RulesOf(m.Mutation)...)}
-		if w := m.Trial(); w != nil && m.Entity != "" && m.Insert == nil && m.Upsert == nil && w.Prepare(ctx) == nil {
+		if w := m.Write; w != nil && m.Entity != "" && m.Insert == nil && m.Upsert == nil && w.Prepare(ctx) == nil {
 			d := w.Describe()
 			var tests []string
 			for i, column := range d.Key { // The inputs for the key come first.

@@ -243,7 +243,7 @@ func (t *testServer) start(ctx context.Context) (*testFacts, error) {
 		return nil, context.Cause(starting)
 	}
 	t.url, err = t.listen(server.NewHTTPServer(t.cfg, s.Node, logger))
-	mutations := describeMutations(ctx, t.cfg, s.Declared.Mutations, db.Engine())
+	mutations := describeMutations(ctx, t.cfg, server.Drafts(s.Node, t.cfg), db.Engine())
 	var monitor checks.Monitor
 	monitor.Check(ctx, s, t.cfg, checks.LogTo(logger))
 	t.running.Go(func() {

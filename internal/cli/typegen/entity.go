@@ -88,7 +88,11 @@ func newTypeModel(ctx context.Context, db feed.Database, d server.Declared, cfg 
 			}
 		}
 	}
-	foreignKeys := server.ForeignKeyReader(ctx, db)
+	described := dbschema.In(ctx, db)
+	foreignKeys := func(table row.Name) ([]sqlinfo.ForeignKey, error) {
+		keys, err := described.ForeignKeys(ctx, table)
+		return keys, server.MarkOutage(db, err)
+	}
 	t.wide = wideColumns{}
 	finder := &wideFinder{db: db, foreignKeys: foreignKeys, found: t.wide}
 	for _, e := range t.entities {

@@ -91,6 +91,11 @@ func compile(ctx context.Context, db feed.Database, cfg config.Config, options O
 	if len(refused) > 0 {
 		return nil, errors.Join(refused...)
 	}
+	for i, q := range declared.Queries {
+		if declared.Queries[i], err = q.WithoutEntityRule(); err != nil {
+			return nil, err
+		}
+	}
 	model, err := newTypeModel(ctx, db, declared, cfg)
 	if err != nil {
 		return nil, err

@@ -41,6 +41,14 @@ type Versioned interface {
 	CatalogVersion(context.Context) (string, error)
 }
 
+// SelectChecker is a database that may reject a SELECT which the compiler has accepted, as for an
+// operator that a type lacks.
+type SelectChecker interface {
+	// CheckSelects prepares statements without running them, and returns the errors by statement.
+	// That of a rejected one wraps [feed.ErrStatement].
+	CheckSelects(ctx context.Context, selects []string) map[string]error
+}
+
 // Validating is a database whose types reject values.
 type Validating interface {
 	// IsBadValue reports whether an error is that of a type which has rejected a value.
@@ -66,20 +74,12 @@ type Sessions interface {
 	// IsPooled reports whether a second connection may be served only after the first has been
 	// returned.
 	IsPooled() bool
-	// HasUnknownZone reports whether timestamp columns get row.Column.UnknownZone.
-	HasUnknownZone() bool
 }
 
 // IsPooled is [Sessions.IsPooled], and false for any other database.
 func IsPooled(db feed.Database) bool {
 	sessions, ok := feed.As[Sessions](db)
 	return ok && sessions.IsPooled()
-}
-
-// HasUnknownZone is [Sessions.HasUnknownZone], and false for any other database.
-func HasUnknownZone(db feed.Database) bool {
-	sessions, ok := feed.As[Sessions](db)
-	return ok && sessions.HasUnknownZone()
 }
 
 // Omitting is a database whose feed leaves out the changes of a transaction that is too large.

@@ -118,7 +118,7 @@ func (x *examination) replication(ctx context.Context) {
 
 func (x *examination) writeGrants(ctx context.Context) {
 	if x.cfg.WritesDatabase() {
-		x.foundInPostgres(x.postgres.CheckWrites(ctx, x.declared.Rights()))
+		x.foundInPostgres(x.postgres.CheckWrites(ctx, x.declared.Rights(ctx, x.db)))
 	}
 }
 

@@ -22,7 +22,7 @@ const scanTimeout = 5 * time.Second
 func (x *examination) documentRows(ctx context.Context) {
 	for i, doc := range x.cfg.Documents {
 		// A table that does not fit has its own finding.
-		if tables, err := server.DescribeDocument(ctx, x.db, x.cfg, doc); err == nil {
+		if tables, err := server.DescribeDocument(ctx, x.node, x.db, doc); err == nil {
 			subject := listed("documents", i, doc.Pattern)
 			x.unreadableRows(ctx, x.db, subject, tables)
 			x.misspelledEdits(ctx, subject, tables)

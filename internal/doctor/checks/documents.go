@@ -24,7 +24,7 @@ import (
 func (x *examination) documents(ctx context.Context) {
 	for i, doc := range x.cfg.Documents {
 		subject := listed("documents", i, doc.Pattern)
-		tables, err := server.DescribeDocument(ctx, x.db, x.cfg, doc)
+		tables, err := server.DescribeDocument(ctx, x.node, x.db, doc)
 		switch {
 		case err == nil:
 			if err := x.updatesTable(ctx, x.db, subject, doc, tables); err != nil {

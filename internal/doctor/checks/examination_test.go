@@ -39,7 +39,7 @@ func TestEachQueryWhoseCheckPanicsIsNamed(t *testing.T) {
 	t.Parallel()
 	var found collector
 	plans := []*query.Query{{Definition: query.Definition{Name: "first"}}, {Definition: query.Definition{Name: "second"}}}
-	x := &examination{report: &found, declared: server.Declared{Plans: plans}}
+	x := &examination{report: &found, declared: server.Declared{Queries: plans}}
 	x.queries(t.Context())
 	if len(found) != 2 {
 		t.Fatalf("found %+v, want a finding for each query", found)

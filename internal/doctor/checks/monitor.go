@@ -47,14 +47,13 @@ func (m *Monitor) Check(ctx context.Context, s *server.Server, cfg config.Config
 	if s.Database() == nil {
 		return
 	}
-	declared := s.Declared // A reload replaces the field.
 	m.running.Go(func() {
 		if server.AwaitReady(ctx, s.Ready) != nil {
 			return
 		}
 		d.follow(ctx, func() []finding.Finding {
 			defer m.checked.Store(true)
-			return slices.Concat(ofFile, ofRunning(ctx, s, cfg, declared))
+			return slices.Concat(ofFile, ofRunning(ctx, s, cfg))
 		})
 	})
 }
@@ -68,19 +67,19 @@ func (m *Monitor) Stop() {
 }
 
 // ofRunning runs the checks of the database that a running server can afford.
-func ofRunning(ctx context.Context, s *server.Server, cfg config.Config, declared server.Declared) []finding.Finding {
+func ofRunning(ctx context.Context, s *server.Server, cfg config.Config) []finding.Finding {
 	ctx, cancel := server.WithTimeLimit(ctx, passLimit)
 	defer cancel()
 	var found collector
 	x := &examination{report: &found, server: s, cfg: cfg, db: s.Database(), node: s.Node}
 	x.late = func() error { return server.ReachedLimit(ctx) }
-	x.attempt("database", func() { x.inspectRunning(ctx, declared) })
+	x.attempt("database", func() { x.inspectRunning(ctx) })
 	x.reportTimeLimit("run tidewire doctor, or reload when the database is less busy")
 	return found
 }
 
-func (x *examination) inspectRunning(ctx context.Context, declared server.Declared) {
-	served, err := declared.Served(ctx, x.node, x.cfg)
+func (x *examination) inspectRunning(ctx context.Context) {
+	served, err := server.Served(ctx, x.node, x.cfg)
 	if err != nil {
 		x.failDatabase(err)
 	}

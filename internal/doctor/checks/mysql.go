@@ -15,7 +15,7 @@ func (x *examination) mysqlSetup(ctx context.Context) {
 
 func (x *examination) mysqlWriteGrants(ctx context.Context) {
 	if x.cfg.WritesDatabase() {
-		x.foundInMySQL(x.mysql.CheckWrites(ctx, x.declared.Rights()))
+		x.foundInMySQL(x.mysql.CheckWrites(ctx, x.declared.Rights(ctx, x.db)))
 	}
 }
 

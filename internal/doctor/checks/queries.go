@@ -8,11 +8,11 @@ import (
 	"sync"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
 	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/query/advise"
 	"github.com/tidewire/tidewire/internal/rls"
-	"github.com/tidewire/tidewire/internal/server"
 )
 
 const codeReread = "QUERY_REREAD"
@@ -20,7 +20,7 @@ const codeReread = "QUERY_REREAD"
 func (x *examination) queries(ctx context.Context) {
 	advisor := advise.New(x.db)
 	unique := sync.OnceValue(func() uniqueKeys { return readUniqueKeys(ctx, x.db) })
-	for _, q := range x.declared.Plans {
+	for _, q := range x.declared.Queries {
 		x.attempt(fmt.Sprintf("query %q", q.Definition.Name), func() {
 			x.plan(ctx, advisor, q, unique)
 		})
@@ -66,11 +66,10 @@ func (x *examination) plan(ctx context.Context, advisor *advise.Advisor, q *quer
 // refersToParent reports whether the link of a table holds keys of the table that leads to it. Its
 // value then names one row and not a tenant, as with ancestors.page = pages.parent.
 func (x *examination) refersToParent(ctx context.Context, g query.Growth) bool {
-	readKeys := server.ForeignKeyReader(ctx, x.db)
-	if g.Parent == nil || readKeys == nil {
+	if g.Parent == nil {
 		return false
 	}
-	keys, _ := readKeys(g.Table.Identity()) // Without them, the hint stays.
+	keys, _ := dbschema.In(ctx, x.db).ForeignKeys(ctx, g.Table.Identity()) // Without them, the hint stays.
 	isUnlinked := func(column string) bool { return !slices.Contains(g.Linked, g.Table.Column(column)) }
 	return slices.ContainsFunc(keys, func(fk sqlinfo.ForeignKey) bool {
 		return fk.Target == g.Parent.Identity() && !slices.ContainsFunc(fk.Columns, isUnlinked)

@@ -19,7 +19,7 @@ func (x *examination) responseNeeds(ctx context.Context, advisor *advise.Advisor
 			continue
 		}
 		wants := func(v *exposure.View) bool { return !examined[v] && x.mayAddColumns(v, m.Mutation) }
-		for _, need := range m.Write.Needs(ctx, x.declared.Exposure, wants) {
+		for _, need := range m.Write.Needs(ctx, x.node.Exposure(), wants) {
 			examined[need.View] = true
 			x.responseNeed(ctx, advisor, need)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/secrets"
+	"github.com/tidewire/tidewire/internal/server"
 )
 
 const (
@@ -16,10 +17,10 @@ const (
 )
 
 // secretColumns names the columns about which their names decide, because no declaration does.
-func (x *examination) secretColumns(context.Context) {
-	for _, e := range x.cfg.Entities {
+func (x *examination) secretColumns(ctx context.Context) {
+	for _, e := range x.declared.Entities {
 		if len(e.Columns) == 0 {
-			x.undecidedColumns("entity", e.Name, x.declared.Table(e.Name), e.Hide)
+			x.undecidedColumns("entity", e.Name, server.TableOf(ctx, x.db, e), e.Hide)
 		}
 	}
 	for _, q := range x.cfg.Queries {

@@ -11,5 +11,5 @@ func (x *examination) mixedTimes(ctx context.Context) {
 }
 
 func (x *examination) ruleTimes(ctx context.Context) {
-	x.found(server.RuleTimeWarnings(ctx, x.db, x.cfg)...)
+	x.found(server.RuleTimeWarnings(ctx, x.node, x.db, x.cfg)...)
 }

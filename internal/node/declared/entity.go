@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/live"
 )
 
 // Entity declares an entity: see node.Entity.
@@ -35,13 +36,21 @@ type Entity struct {
 	Accept []string `koanf:"accept" yaml:"accept,omitempty"`
 }
 
+// Definition returns the entity as the node takes it, but without its policy, and without the
+// columns that follow from hide. Both depend on its table.
+func (e Entity) Definition() live.Entity {
+	return live.Entity{
+		Name: e.Name, From: e.From, Visible: e.Visible, Columns: NoneIsNil(e.Columns), Hide: e.Hide, SkipDropped: len(e.Hide) > 0,
+		Writable: NoneIsNil(e.Writable), Write: e.Write, Insert: e.Insert, Update: e.Update, Delete: e.Delete, UpdateCheck: e.UpdateCheck,
+		Strict: e.Strict != nil && *e.Strict, NeverStrict: e.Strict != nil && !*e.Strict, Every: e.Every,
+		RowSecurity: e.RowSecurity, EvaluatePolicies: e.EvaluatePolicies, ImportedPolicies: e.ImportedPolicies, Unfiltered: e.Unfiltered,
+	}
+}
+
 // Shown returns the columns that the entity's queries may show. Nil means all but the secret ones.
 func (e Entity) Shown(table *row.Table) ([]string, error) {
 	if len(e.Hide) == 0 {
 		return NoneIsNil(e.Columns), nil
-	}
-	if table == nil {
-		return nil, nil
 	}
 	for _, name := range e.Hide {
 		switch i := table.Column(name); {
@@ -58,19 +67,6 @@ func (e Entity) Shown(table *row.Table) ([]string, error) {
 		}
 	}
 	return columns, nil
-}
-
-// CheckWrites finds columns that are not there in what says who may write.
-func (e Entity) CheckWrites(table *row.Table) error {
-	if table == nil {
-		return nil
-	}
-	for _, name := range e.Writable {
-		if table.Column(name) < 0 {
-			return fmt.Errorf("writable: table %s has no column %q", table.Name, name)
-		}
-	}
-	return nil
 }
 
 // NoneIsNil returns nil for an empty list, which is how --print-config writes a missing one.

@@ -2,18 +2,75 @@ package mutations
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/db/dbschema"
-	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/query"
+	"github.com/tidewire/tidewire/internal/rls/secure"
 	"github.com/tidewire/tidewire/internal/write"
 	"github.com/tidewire/tidewire/internal/write/exposure"
 )
+
+// Draft is a copy of a declared mutation. It serves no client, so diagnostics may prepare it with
+// an old description of the tables, and its plans go with it.
+type Draft struct {
+	Write    *write.Write       // nil for a function
+	Require  *write.Requirement // nil without a condition
+	Entities []string           // those that it writes
+
+	declared *declared
+}
+
+// Draft returns an unprepared copy of a mutation. catalog has what its conditions can name.
+func (ms *Mutations) Draft(name string, catalog func(context.Context) secure.Catalog) (Draft, error) {
+	ms.mu.RLock()
+	d := ms.byName[name]
+	ms.mu.RUnlock()
+	if d == nil {
+		return Draft{}, query.Errorf("mutation", name, "it is not declared")
+	}
+	d, err := ms.newDeclared(d.Mutation, catalog)
+	if err != nil {
+		return Draft{}, err
+	}
+	return Draft{Write: d.write, Require: d.require, Entities: d.entities(), declared: d}, nil
+}
+
+// Check prepares the draft, and returns an error if it does not fit its tables or its inputs, or if
+// its responses could not be limited to the shown columns. It calls no function of the application.
+func (d Draft) Check(ctx context.Context, shown *exposure.Columns) error {
+	switch {
+	case d.Write != nil:
+		return d.declared.check(ctx, shown)
+	case d.Require != nil:
+		return d.Require.Prepare(ctx)
+	}
+	return nil
+}
+
+// entities returns those that a mutation writes.
+func (d *declared) entities() (names []string) {
+	if d.Write == nil {
+		return nil
+	}
+	for _, step := range append([]write.Step{{Entity: d.Write.Entity}}, d.Write.Steps...) {
+		if step.Entity != "" {
+			names = append(names, step.Entity)
+		}
+	}
+	return names
+}
+
+// check prepares a mutation, and checks its responses.
+func (d *declared) check(ctx context.Context, shown *exposure.Columns) error {
+	if err := d.prepare(ctx); err != nil || d.write == nil {
+		return err
+	}
+	return d.write.CheckResponses(ctx, shown)
+}
 
 // check compiles the declared writes. A database that is away is no fault of theirs.
 //
@@ -30,7 +87,7 @@ func (ms *Mutations) check(ctx context.Context) error {
 		var err error
 		if d.write == nil || d.Write.SQL != nil {
 			err = ms.checkOne(ctx, d, shown)
-		} else if trial, invalid := ms.newDeclared(d.Mutation); invalid == nil { // A reload may have removed its entity.
+		} else if trial, invalid := ms.newDeclared(d.Mutation, ms.Catalog); invalid == nil { // A reload may have removed its entity.
 			err = ms.checkOne(described, trial, shown)
 		}
 		if err != nil {
@@ -42,17 +99,12 @@ func (ms *Mutations) check(ctx context.Context) error {
 
 // checkOne returns an error if a mutation is declared wrongly, and logs its likely mistakes.
 func (ms *Mutations) checkOne(ctx context.Context, d *declared, shown *exposure.Columns) error {
-	err := d.prepare(ctx)
-	if err == nil && d.write != nil {
-		err = d.write.CheckResponses(ctx, shown)
-	}
+	err := d.check(ctx, shown)
 	if err == nil && d.write != nil {
 		err = d.write.CheckLocks(ctx)
 	}
-	for _, wrong := range []error{query.ErrDefinition, feed.ErrNoTable, feed.ErrTableUnfit, feed.ErrStatement} {
-		if errors.Is(err, wrong) {
-			return err
-		}
+	if query.IsMistake(err) {
+		return err
 	}
 	if d.write == nil {
 		return nil
@@ -72,14 +124,8 @@ func (ms *Mutations) checkOne(ctx context.Context, d *declared, shown *exposure.
 func (ms *Mutations) tablesOf(all []*declared) []row.Name {
 	tables := map[row.Name]bool{}
 	for _, d := range all {
-		if d.write == nil {
-			continue
-		}
-		for _, step := range append([]write.Step{{Entity: d.Write.Entity}}, d.Write.Steps...) {
-			if step.Entity == "" {
-				continue
-			}
-			if entity, found := ms.Entity(step.Entity); found {
+		for _, name := range d.entities() {
+			if entity, found := ms.Entity(name); found {
 				tables[row.ParseName(ms.Database.Engine(), entity.From)] = true
 			}
 		}

@@ -2,7 +2,6 @@ package mutations
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/query"
@@ -56,7 +55,7 @@ func (d *declared) checkUsage(ctx context.Context) error {
 		return err
 	}
 	if err := usage.Check(d.input, d.Write, d.write); err != nil {
-		return fmt.Errorf("mutation %q: %w: %w", d.Name, query.ErrDefinition, err)
+		return query.Invalidf("mutation", d.Name, "%w", err)
 	}
 	d.inputFits.Store(true)
 	return nil

@@ -16,7 +16,6 @@ package mutations
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -193,27 +192,31 @@ func (ms *Mutations) ComparedWrites(actor access.Actor) map[string]*wire.Compare
 	return writes
 }
 
-// newDeclared returns a mutation together with its write, condition and input rules.
-func (ms *Mutations) newDeclared(m Mutation) (*declared, error) {
-	require, err := ms.requirement(m)
-	if err != nil {
-		return nil, &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
-	}
+// newDeclared returns a mutation together with its write, condition and input rules. catalog has
+// what its conditions can name.
+func (ms *Mutations) newDeclared(m Mutation, catalog func(context.Context) secure.Catalog) (*declared, error) {
 	input, err := inputs.Compile(m.Input)
 	if err != nil {
-		return nil, wire.Errorf(wire.CodeConfigInvalid, "mutation %q: %v", m.Name, err)
+		return nil, query.Errorf("mutation", m.Name, "%w", err)
 	}
-	if require != nil {
-		require.UseInput(input)
-	}
-	var w *write.Write
-	if m.Write != nil {
-		if m.Run, w, err = ms.write(m, require); err != nil {
-			return nil, &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
+	d := &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, input: input}
+	if m.Require != "" {
+		if ms.Database == nil {
+			return nil, query.Errorf("mutation", m.Name, "require needs a database")
 		}
-		w.UseInput(input)
+		if d.require, err = write.NewRequirement(m.Name, m.Require, ms.Database, catalog); err != nil {
+			return nil, err
+		}
+		d.require.UseInput(input)
 	}
-	return &declared{Mutation: m, guard: access.Declared{Guard: m.Guard}, write: w, require: require, input: input}, nil
+	if m.Write != nil {
+		if d.Run, d.write, err = ms.write(m, d.require); err != nil {
+			return nil, err
+		}
+		d.write.UseCatalog(catalog)
+		d.write.UseInput(input)
+	}
+	return d, nil
 }
 
 // Declare declares a mutation, before or during Run.
@@ -221,19 +224,19 @@ func (ms *Mutations) Declare(m Mutation) error {
 	names := append([]string{m.Name}, m.Aliases...)
 	for _, name := range names {
 		if name == "" || len(name) > wire.MaxIDBytes {
-			return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: a name has 1 to %d bytes", name, wire.MaxIDBytes)
+			return query.Errorf("mutation", name, "a name has 1 to %d bytes", wire.MaxIDBytes)
 		}
 	}
-	d, err := ms.newDeclared(m)
+	d, err := ms.newDeclared(m, ms.Catalog)
 	if err != nil {
 		return err
 	}
 	m = d.Mutation
 	if m.Run == nil {
-		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: there is nothing to run", m.Name)
+		return query.Errorf("mutation", m.Name, "there is nothing to run")
 	}
 	if err := ms.checkWebhooks(m); err != nil {
-		return wire.Errorf(wire.CodeConfigInvalid, "mutation %q: webhooks %v", m.Name, err)
+		return query.Errorf("mutation", m.Name, "webhooks %v", err)
 	}
 	reads := ms.claimsOf(m)
 	ms.mu.Lock()
@@ -261,22 +264,11 @@ func (ms *Mutations) Declare(m Mutation) error {
 	return nil
 }
 
-// requirement returns nil if a mutation has no condition.
-func (ms *Mutations) requirement(m Mutation) (*write.Requirement, error) {
-	switch {
-	case m.Require == "":
-		return nil, nil
-	case ms.Database == nil:
-		return nil, fmt.Errorf("mutation %q: require needs a database", m.Name)
-	}
-	return write.NewRequirement(m.Name, m.Require, ms.Database, ms.Catalog)
-}
-
 // write returns what runs a declared write. require may be nil.
 func (ms *Mutations) write(m Mutation, require *write.Requirement) (run mutation.Mutation, w *write.Write, err error) {
 	db, ok := ms.Database.(writable)
 	if !ok {
-		return run, nil, fmt.Errorf("mutation %q: there is no database to write to", m.Name)
+		return run, nil, query.Errorf("mutation", m.Name, "there is no database to write to")
 	}
 	w, err = write.NewSteps(m.Name, *m.Write, ms.Entity, ms.Database)
 	if err != nil {
@@ -290,7 +282,6 @@ func (ms *Mutations) write(m Mutation, require *write.Requirement) (run mutation
 		store = s.Batched()
 	}
 	w.UseRequirement(require)
-	w.UseCatalog(ms.Catalog)
 	w.Restrict(ms.Exposure.Shown)
 	w.UseBudget(ms.MutationBytes)
 	return mutation.Mutation{Store: store, Run: w.Run, Prepare: w.Prepare, Violated: w.Violated}, w, err

@@ -209,13 +209,13 @@ func (qs *Queries) RefreshRowSecurity(ctx context.Context) error {
 }
 
 // Entity declares an entity, before the queries over it.
-func (qs *Queries) Entity(e live.Entity) error { return invalid(qs.engine.DeclareEntity(e)) }
+func (qs *Queries) Entity(e live.Entity) error { return qs.engine.DeclareEntity(e) }
 
 // Rule declares a named condition.
-func (qs *Queries) Rule(r query.Rule) error { return invalid(qs.engine.DeclareRule(r)) }
+func (qs *Queries) Rule(r query.Rule) error { return qs.engine.DeclareRule(r) }
 
 // Set declares a named set.
-func (qs *Queries) Set(s query.Set) error { return invalid(qs.engine.DeclareSet(s)) }
+func (qs *Queries) Set(s query.Set) error { return qs.engine.DeclareSet(s) }
 
 // Catalog returns the declared rules and entities.
 func (qs *Queries) Catalog(ctx context.Context) secure.Catalog { return qs.engine.Catalog(ctx) }
@@ -226,7 +226,7 @@ func (qs *Queries) EntityOf(name string) (live.Entity, bool) { return qs.engine.
 // Declare declares a live query.
 func (qs *Queries) Declare(q Query) error {
 	if len(q.Name) > wire.MaxIDBytes {
-		return wire.Errorf(wire.CodeConfigInvalid, "query %q: the name has more than %d bytes", q.Name, wire.MaxIDBytes)
+		return query.Errorf("query", q.Name, "the name has more than %d bytes", wire.MaxIDBytes)
 	}
 	var err error
 	if q.Entity != "" {
@@ -235,20 +235,13 @@ func (qs *Queries) Declare(q Query) error {
 		err = qs.engine.DeclareWith(q.Definition, q.Policy)
 	}
 	if err != nil {
-		return invalid(err)
+		return err
 	}
 	r := qs.newRules(q)
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	qs.guards[q.Name] = r
 	return nil
-}
-
-func invalid(err error) error {
-	if err == nil {
-		return nil
-	}
-	return &wire.Error{Code: wire.CodeConfigInvalid, Message: err.Error()}
 }
 
 // Result returns a result as it is now, with everything that was committed before the call, as a
