@@ -28,6 +28,7 @@ var node = fixture{
 		{"cookie-session", keepsASessionInACookie},
 		{"store", touchesNoStoredSession},
 		{"token", savesANewToken},
+		{"slow store", waitsForASlowStore},
 	},
 }
 
@@ -47,6 +48,11 @@ func touchesNoStoredSession(t *testing.T, s *site) {
 	equal(t, "the store has an expiry", strings.Contains(before, "expires"), true)
 	jar.visit(t, s, "/own/visit", refresh)
 	equal(t, "the stored session", stored(), before)
+}
+
+// express-session sends the last byte of a page only when the session has been saved.
+func waitsForASlowStore(t *testing.T, s *site) {
+	hasTags(t, s.get(t, "/slow-store?v=1"), "<!doctype html><html><head></head><body></body></html>")
 }
 
 // A refresh may bring the first form that a session has seen, and with it a CSRF secret.

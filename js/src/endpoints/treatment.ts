@@ -3,8 +3,11 @@ import { isRedirect, mayBePage, type Pages, REFRESH } from './pages.js'
 import type { Recording, Witness } from './recording.js'
 import { getsTicket, NO_TICKET, type Registrar } from './registrar.js'
 
-/** Compression takes its time, which must not make a page count as a stream. */
-const ENCODED_HOLD_MS = 1000
+/**
+ * Compression takes its time, and express-session withholds the last byte until its store has
+ * answered. Neither must make a page count as a stream.
+ */
+const WHOLE_PAGE_HOLD_MS = 1000
 /** This ticket keeps a page from making any request. */
 const PAUSED = 'paused'
 
@@ -34,7 +37,7 @@ export class Treatment {
     if (!getsTicket(status) || isEventStream(headers)) return 0
     if (this.#live !== undefined) return this.#live === STREAM ? HOLD_MS : Infinity
     if (!this.#adapter.pages || !mayBePage(status, headers)) return 0
-    return headers.get('content-encoding') ? ENCODED_HOLD_MS : HOLD_MS
+    return headers.get('content-encoding') || headers.get('content-length') ? WHOLE_PAGE_HOLD_MS : HOLD_MS
   }
 
   /** Reports whether {@link pass} would leave a response as it is. */

@@ -85,6 +85,17 @@ app.get(['/page/flash', '/cookie/flash'], async (request, response) => {
   response.send(`<!doctype html><html><head></head><body><p>${request.flash('info')}</p></body></html>`)
 })
 
+// This store is as slow as one in another region.
+class SlowStore extends session.MemoryStore {
+  set(...args) {
+    setTimeout(() => super.set(...args), 150)
+  }
+}
+app.get('/slow-store', session({ store: new SlowStore(), secret, resave: false, saveUninitialized: true }), async (request, response) => {
+  await read(request.query.v)
+  response.send('<!doctype html><html><head></head><body></body></html>')
+})
+
 app.get('/own/visit', (_request, response) => response.end())
 app.get('/own/rotate', (request, response) => request.session.regenerate(() => response.end()))
 app.get('/expiries', (_request, response) => store.all((_error, sessions) => response.json(sessions)))
