@@ -3,11 +3,11 @@ package integration_test
 import (
 	"errors"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 
+	"github.com/tidewire/tidewire"
 	goclient "github.com/tidewire/tidewire/client"
-	tidewire "github.com/tidewire/tidewire/internal/node"
-	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/internal/testenv"
 	"github.com/tidewire/tidewire/internal/testenv/app"
 )
@@ -23,14 +23,22 @@ func TestCardLeavesTheQueryOfItsFormerOwner(t *testing.T) {
 		asAnn := func(*http.Request) (*tidewire.Grant, error) {
 			return &tidewire.Grant{Actor: tidewire.Actor{ID: "ann"}}, nil
 		}
-		options := tidewire.Options{Database: db.Open(app.OpenOptions{}), Authenticate: asAnn}
-		node := app.Start(t, options, func(n *tidewire.Node) error {
-			return errors.Join(
-				n.Entity(tidewire.Entity{Name: "card", From: "cards", Visible: "owner = $actor.id"}),
-				n.Query(tidewire.Query{Definition: query.Definition{Name: "cards"}, Entity: "card", Guard: tidewire.Authenticated}),
-			)
-		})
-		ann := app.Connect(t, goclient.Options{URL: node.URL})
+		node, err := tidewire.New(tidewire.Options{Database: db.Open(app.OpenOptions{}), Authenticate: asAnn})
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = errors.Join(
+			node.Entity(tidewire.Entity{Name: "card", From: "cards", Visible: "owner = $actor.id"}),
+			node.Query(tidewire.Query{Name: "cards", Entity: "card", Guard: tidewire.Authenticated}),
+		)
+		if err != nil {
+			t.Fatal(err)
+		}
+		app.Run(t, node.Run)
+		web := httptest.NewServer(node)
+		t.Cleanup(web.Close)
+
+		ann := app.Connect(t, goclient.Options{URL: web.URL})
 		cards, err := ann.Query("cards", nil, goclient.QueryOptions{})
 		if err != nil {
 			t.Fatal(err)
