@@ -105,9 +105,6 @@ func (d *declarations) declare(def query.Definition, policy Policy, entity strin
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.namedLocked(def.Name) != nil {
-		return fmt.Errorf("%w: %s is declared twice", query.ErrDefinition, def.Name)
-	}
 	d.templates[def.Name] = d.newTemplate(def, policy, entity, d.forQueries)
 	return nil
 }

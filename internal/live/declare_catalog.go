@@ -27,9 +27,6 @@ func (d *declarations) declareRule(r query.Rule) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, twice := d.names.Rules[r.Name]; twice {
-		return fmt.Errorf("rule %q: declared twice", r.Name)
-	}
 	d.names.Rules = with(d.names.Rules, r.Name, r)
 	return nil
 }

@@ -27,9 +27,6 @@ func (d *declarations) declareSet(s query.Set) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, twice := d.names.Sets[s.Name]; twice {
-		return fmt.Errorf("set %q: declared twice", s.Name)
-	}
 	d.names.Sets = with(d.names.Sets, s.Name, s)
 	return nil
 }

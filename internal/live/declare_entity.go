@@ -3,6 +3,7 @@ package live
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -50,6 +51,21 @@ func (en Entity) Rules() []EntityRule {
 	}
 }
 
+// Check returns a mistake that shows without a database.
+func (en Entity) Check() error {
+	switch {
+	case en.Name == "" || en.From == "":
+		return errors.New("an entity needs a name and a table")
+	case en.EvaluatePolicies && !en.RowSecurity:
+		return errors.New("evaluate_policies needs row_security: true")
+	case en.Strict && en.NeverStrict:
+		return errors.New("it has both Strict and NeverStrict: remove one")
+	case en.Every != 0 && en.Every < time.Second:
+		return fmt.Errorf("every is %v, but must be at least 1s", en.Every)
+	}
+	return nil
+}
+
 // expectation says what the entity needs of a table on which row-level security is not enabled.
 func (en Entity) expectation() rlsplan.Expectation {
 	switch {
@@ -88,8 +104,8 @@ func (d *declarations) declareEntity(en Entity) error {
 	refuse := func(format string, args ...any) error {
 		return query.Errorf("entity", en.Name, format, args...)
 	}
-	if en.Name == "" || en.From == "" {
-		return refuse("an entity needs a name and a table")
+	if err := en.Check(); err != nil {
+		return refuse("%v", err)
 	}
 	if err := sqldialect.Check(d.db.Engine()); err != nil {
 		return refuse("%v", err)
@@ -98,21 +114,9 @@ func (d *declarations) declareEntity(en Entity) error {
 	if err := d.policies.Check(); secured && err != nil {
 		return refuse("%v", err)
 	}
-	if en.EvaluatePolicies && !en.RowSecurity {
-		return refuse("evaluate_policies needs row_security: true")
-	}
-	if en.Strict && en.NeverStrict {
-		return refuse("it has both Strict and NeverStrict: remove one")
-	}
-	if en.Every != 0 && en.Every < time.Second {
-		return refuse("every is %v, but must be at least 1s", en.Every)
-	}
 	table := d.tableName(en.From)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, twice := d.entities.byName[en.Name]; twice {
-		return refuse("declared twice")
-	}
 	if q := d.entities.tables[table]; q != "" {
 		return refuse("query %q names the table %s itself", q, en.From)
 	}

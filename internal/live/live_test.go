@@ -706,9 +706,6 @@ func TestAcquireSaysWhatIsWrong(t *testing.T) {
 		if err := b.e.Declare(query.Definition{Name: "bad", From: "nowhere"}); err != nil {
 			t.Fatal(err)
 		}
-		if err := b.e.Declare(byOrg); !errors.Is(err, query.ErrDefinition) {
-			t.Errorf("declared twice: %v", err)
-		}
 		for name, want := range map[string]error{"none": ErrUnknown, "bad": ErrRefused, "byOrg": query.ErrInput} {
 			if _, err := b.e.Acquire(t.Context(), name, json.RawMessage(`{"x":1}`), nil); !errors.Is(err, want) {
 				t.Errorf("%s: %v", name, err)

@@ -509,7 +509,7 @@ func (n *Node) Exposure() *exposure.Columns { return &n.writes.Exposure }
 func (n *Node) Mutation(m Mutation) error {
 	describe := func(all *declared.All) {
 		described := declared.OfWrite(m.Write)
-		described.Name = m.Name
+		described.Name, described.Aliases = m.Name, m.Aliases
 		described.Guard = wordFor(m.Guard)
 		described.Require = m.Require
 		described.Accept = m.Accept

@@ -14,6 +14,7 @@ import (
 	"github.com/tidewire/tidewire/internal/node/protocol/sse"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/internal/node/verdict"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/wire"
 )
 
@@ -63,6 +64,9 @@ func (n *Node) declare(describe func(*declared.All), apply func() error) error {
 	return d.inTurn(ctx, func() error {
 		next := d.all
 		describe(&next)
+		if at, err := next.CheckNames(); err != nil {
+			return asInvalid(query.Errorf(at.Kind, at.Name, "%w", err))
+		}
 		if d.isApproved.Load() {
 			if err := n.judge(ctx, next); err != nil {
 				return err

@@ -15,6 +15,9 @@ import (
 
 // checkFile returns the mistakes in the names of a configuration.
 func checkFile(all declared.All) []error {
+	if at, err := all.CheckNames(); err != nil {
+		return []error{placed(at, err)}
+	}
 	names := query.Catalog{Entities: map[string]query.Visibility{}, Rules: map[string]query.Rule{}, Sets: map[string]query.Set{}}
 	for _, e := range all.Entities {
 		names.Entities[e.Name] = query.Visibility{}
@@ -54,9 +57,6 @@ func checkReferences(all declared.All, catalog query.Catalog) (errs []error) {
 		return entity != "" && !known
 	}
 	for i, q := range all.Queries {
-		if slices.ContainsFunc(all.Queries[:i], func(earlier declared.Query) bool { return earlier.Name == q.Name }) {
-			errs = append(errs, config.Errorf("queries[%d] %q: declared twice", i, q.Name))
-		}
 		for n, include := range q.AllIncludes() {
 			path := strings.Join(include.Path, ".")
 			if n == sqlinfo.MaxIncludes || len(include.Path) > sqlinfo.MaxIncludeDepth {

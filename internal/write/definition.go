@@ -32,8 +32,8 @@ type Definition struct {
 	Unfiltered   bool
 }
 
-// kinds counts the kinds of write that a definition has.
-func (d Definition) kinds() (n int) {
+// Kinds counts the kinds of write that a definition has.
+func (d Definition) Kinds() (n int) {
 	changes := d.Update != nil || d.amounts() != nil && d.Upsert == nil
 	for _, given := range []bool{d.Insert != nil, d.Upsert != nil, changes, d.Delete, d.Steps != nil, d.SQL != nil} {
 		if given {
@@ -45,23 +45,12 @@ func (d Definition) kinds() (n int) {
 
 // Check returns an error for a definition that no database could serve.
 func (d Definition) Check() error {
-	updates := d.Upsert == nil && (d.Update != nil || d.amounts() != nil)
 	hasOwnEntity := d.SQL == nil && d.Steps == nil
-	switch {
-	case d.kinds() != 1:
+	switch err := d.CheckOptions(); {
+	case d.Kinds() != 1:
 		return errors.New("it has one of insert, upsert, update, increment, delete, steps and sql")
-	case d.Conflict && d.Update == nil:
-		return errors.New("only an update can have a conflict")
-	case d.WithholdRows && d.SQL == nil:
-		return errors.New("only a sql mutation can withhold its rows")
-	case d.RevealRows && d.SQL == nil:
-		return errors.New("only a sql mutation can reveal its rows")
-	case d.RevealRows && d.WithholdRows:
-		return errors.New("it cannot both reveal and withhold its rows")
-	case d.RowSecurity && d.SQL == nil:
-		return errors.New("only a sql mutation has row_security: set it on the entity")
-	case d.Unfiltered && d.SQL == nil:
-		return errors.New("only a sql mutation can be unfiltered: set it on the entity")
+	case err != nil:
+		return err
 	case d.SQL != nil && d.Entity != "":
 		return errors.New("a sql mutation cannot have an entity")
 	case d.Steps != nil && d.Entity != "":
@@ -74,10 +63,34 @@ func (d Definition) Check() error {
 		return errors.New("an upsert must set at least its key")
 	case d.Increment != nil && len(d.Increment) == 0:
 		return errors.New("an increment must name at least one column")
-	case d.Upsert == nil && len(d.On)+len(d.InsertOnly) > 0:
-		return errors.New("only an upsert has on and insert_only")
 	case d.Decrement != nil && len(d.Decrement) == 0:
 		return errors.New("a decrement must name at least one column")
+	case d.Steps != nil:
+		_, err := parseSteps(d.Steps)
+		return err
+	}
+	return d.checkColumns()
+}
+
+// CheckOptions returns an error for an option that the kind of write lacks, or that contradicts
+// another. The definition need not have a kind.
+func (d Definition) CheckOptions() error {
+	updates := d.Upsert == nil && (d.Update != nil || d.amounts() != nil)
+	switch {
+	case d.Conflict && d.Update == nil:
+		return errors.New("only an update can have a conflict")
+	case d.Unfiltered && d.SQL == nil:
+		return errors.New("unfiltered needs sql: for other writes, set it on the entity")
+	case d.WithholdRows && d.SQL == nil:
+		return errors.New("withhold_rows needs sql: to keep columns of an entity from clients, use its hide")
+	case d.RevealRows && d.SQL == nil:
+		return errors.New("reveal_rows needs sql: other writes return the columns that queries show")
+	case d.RevealRows && d.WithholdRows:
+		return errors.New("reveal_rows contradicts withhold_rows: remove one of them")
+	case d.RowSecurity && d.SQL == nil:
+		return errors.New("only a sql mutation has row_security: set it on the entity")
+	case d.Upsert == nil && len(d.On)+len(d.InsertOnly) > 0:
+		return errors.New("only an upsert has on and insert_only")
 	case d.Decrement != nil && d.Upsert != nil:
 		return errors.New("an upsert cannot have a decrement, since a new row has nothing to take from")
 	case len(d.MayHide) > 0 && !updates:
@@ -88,11 +101,8 @@ func (d Definition) Check() error {
 		return errors.New("where is blank: for all visible rows, write TRUE")
 	case d.Where != "" && d.Conflict:
 		return errors.New("a write with where cannot have a conflict, which is about one row")
-	case d.Steps != nil:
-		_, err := parseSteps(d.Steps)
-		return err
 	}
-	return d.checkColumns()
+	return nil
 }
 
 func (d Definition) checkColumns() error {

@@ -197,7 +197,7 @@ func parseSteps(declared []Step) ([]*step, error) {
 func (s *step) check(all []*step) error {
 	findsRecord := s.Insert == nil && s.Upsert == nil
 	switch {
-	case s.definition().kinds() != 1:
+	case s.definition().Kinds() != 1:
 		return errors.New("a step has one of insert, upsert, update, increment and delete")
 	case s.Name != "" && !isName(s.Name):
 		return errors.New("a name has letters, digits and _")

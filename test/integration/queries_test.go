@@ -541,6 +541,7 @@ func TestEntityBoundsItsQueries(t *testing.T) {
 		`leave From out`:                              s.Query(tidewire.Query{Entity: "card", Definition: query.Definition{Name: "x", From: "cards"}}),
 		`entity "card" does not show column "org"`:    s.Query(q("x", "", "", nil, "title", "org")),
 		`entity "card": declared twice`:               s.Entity(entity),
+		`query "board": declared twice`:               startBoard(t, tidewire.Options{}, cardsDB(t), from).Query(from),
 		`entity "": an entity needs a name`:           s.Entity(tidewire.Entity{From: "cards"}),
 		`entity "x": an entity needs a name`:          s.Entity(tidewire.Entity{Name: "x"}),
 		`entity "x": there is no database`:            start(t, tidewire.Options{}).Entity(tidewire.Entity{Name: "x", From: "cards"}),

@@ -50,6 +50,8 @@ type Declaration struct {
 	// Name is its name or its pattern.
 	Name   string
 	Accept []string
+
+	aliases []string
 }
 
 // String returns the place with which an error begins, by which its line in a file is found.
@@ -73,28 +75,28 @@ func (c All) ofKind(kind string) (list []Declaration) {
 	switch kind {
 	case "rule":
 		for i, r := range c.Rules {
-			list = append(list, Declaration{kind, "rules", i, r.Name, r.Accept})
+			list = append(list, Declaration{kind, "rules", i, r.Name, r.Accept, nil})
 		}
 	case "set":
 		for i, s := range c.Sets {
-			list = append(list, Declaration{kind, "sets", i, s.Name, s.Accept})
+			list = append(list, Declaration{kind, "sets", i, s.Name, s.Accept, nil})
 		}
 	case "entity":
 		for i, e := range c.Entities {
-			list = append(list, Declaration{kind, "entities", i, e.Name, e.Accept})
+			list = append(list, Declaration{kind, "entities", i, e.Name, e.Accept, nil})
 		}
 	case "query":
 		for i, q := range c.Queries {
-			list = append(list, Declaration{kind, "queries", i, q.Name, q.Accept})
+			list = append(list, Declaration{kind, "queries", i, q.Name, q.Accept, nil})
 		}
 	case "mutation":
 		for i, m := range c.Mutations {
-			list = append(list, Declaration{kind, "mutations", i, m.Name, m.Accept})
+			list = append(list, Declaration{kind, "mutations", i, m.Name, m.Accept, m.Aliases})
 		}
 	case "pattern", "document":
 		for _, g := range c.RowGuards {
 			if kind == "pattern" || g.Updates != "" {
-				list = append(list, Declaration{kind, g.List, g.Index, g.Pattern, g.Accept})
+				list = append(list, Declaration{kind, g.List, g.Index, g.Pattern, g.Accept, nil})
 			}
 		}
 	}

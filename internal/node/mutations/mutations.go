@@ -219,7 +219,7 @@ func (ms *Mutations) newDeclared(m Mutation, catalog func(context.Context) secur
 	return d, nil
 }
 
-// Declare declares a mutation, before or during Run.
+// Declare declares a mutation, before or during Run. The caller has checked that its names are new.
 func (ms *Mutations) Declare(m Mutation) error {
 	names := append([]string{m.Name}, m.Aliases...)
 	for _, name := range names {
@@ -241,16 +241,6 @@ func (ms *Mutations) Declare(m Mutation) error {
 	reads := ms.claimsOf(m)
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	for i, name := range names {
-		if ms.byName[name] != nil {
-			return wire.Errorf(wire.CodeConfigInvalid, "mutation %q is declared twice", name)
-		}
-		for _, before := range names[:i] {
-			if before == name {
-				return wire.Errorf(wire.CodeConfigInvalid, "mutation %q is its own alias", name)
-			}
-		}
-	}
 	ms.claims = slices.Compact(slices.Sorted(slices.Values(append(reads, ms.claims...))))
 	for _, name := range names {
 		ms.byName[name] = d

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -13,11 +14,9 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/forwarded"
 	"github.com/tidewire/tidewire/internal/db/dburl"
-	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/db/sqlrole"
 	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query"
-	"github.com/tidewire/tidewire/internal/write/inputs"
 	"github.com/tidewire/tidewire/object"
 )
 
@@ -179,110 +178,43 @@ func (c *Config) checkQueries() error {
 	if _, _, known := dburl.Parse(string(c.Database)); c.Database != "" && !known {
 		return Errorf("database: want postgres://…, mysql://… or sqlite:FILE")
 	}
-	entities := map[string]bool{}
-	for i, e := range c.Entities {
-		switch {
-		case e.Name == "":
-			return Errorf("entities[%d]: name is missing", i)
-		case entities[e.Name]:
-			return Errorf("entities[%d] %q: declared twice", i, e.Name)
-		case e.From == "":
-			return Errorf("entities[%d] %q: from is missing: the table", i, e.Name)
-		case len(e.Columns) > 0 && len(e.Hide) > 0:
-			return Errorf("entities[%d] %q: columns and hide exclude each other", i, e.Name)
-		case e.Every != 0 && e.Every < time.Second:
-			return Errorf("entities[%d] %q: every is %v, but must be at least 1s", i, e.Name, e.Every)
-		}
-		entities[e.Name] = true
-	}
-	for i, q := range c.Queries {
-		switch {
-		case q.Name == "":
-			return Errorf("queries[%d]: name is missing", i)
-		case q.SQL != "" && q.From+q.Entity != "":
-			return Errorf("queries[%d] %q: sql replaces entity and from; to choose among a table's entities, use entities", i, q.Name)
-		case q.Policy != "" && q.Definition().Derived():
-			return Errorf("queries[%d] %q: sql, group and values cannot apply a policy", i, q.Name)
-		case q.SQL == "" && (q.From == "") == (q.Entity == ""):
-			return Errorf("queries[%d] %q: want entity or from: the table", i, q.Name)
-		case q.Entity != "" && !entities[q.Entity]:
-			return Errorf("queries[%d] %q: there is no entity %q", i, q.Name, q.Entity)
-		case strings.TrimSpace(q.Guard) == "":
-			return Errorf("queries[%d] %q: guard is missing; want public, authenticated or an expression", i, q.Name)
-		case q.Limit < 0 || q.Limit > query.MaxLimit:
-			return Errorf("queries[%d] %q: limit is %d, want 0 to %d", i, q.Name, q.Limit, query.MaxLimit)
-		}
-		for k, p := range q.Input {
-			if p.Name == "" || p.Max < 0 {
-				return Errorf("queries[%d] %q: input[%d] needs a name, and max must not be negative", i, q.Name, k)
-			}
-		}
-	}
-	return nil
+	return cmp.Or(
+		firstMistake("rules", c.Rules, func(r declared.Rule) (string, error) { return r.Name, r.Definition().Check() }),
+		firstMistake("sets", c.Sets, func(s declared.Set) (string, error) { return s.Name, s.Definition().Check() }),
+		firstMistake("entities", c.Entities, func(e declared.Entity) (string, error) { return e.Name, e.Check() }),
+		firstMistake("queries", c.Queries, func(q declared.Query) (string, error) { return q.Name, q.Check(c.Entities) }),
+	)
 }
 
 // checkMutations checks what needs neither the database nor the application.
 func (c *Config) checkMutations() error {
-	names := map[string]bool{}
-	for i, m := range c.Mutations {
-		refuse := func(format string, args ...any) error {
-			return Errorf("mutations[%d] %q: %s", i, m.Name, fmt.Sprintf(format, args...))
-		}
-		for _, name := range append([]string{m.Name}, m.Aliases...) {
-			if names[name] {
-				return refuse("the name %q is declared twice", name)
-			}
-			names[name] = true
-		}
-		if _, err := inputs.Compile(m.Inputs()); err != nil {
-			return refuse("%v", err)
-		}
-		kinds := 0
-		changes := m.Update != nil || (m.Increment != nil || m.Decrement != nil) && m.Upsert == nil
-		for _, given := range []bool{m.Insert != nil, m.Upsert != nil, changes, m.Delete, len(m.Steps) > 0, len(m.SQL) > 0, m.Call != ""} {
-			if given {
-				kinds++
-			}
-		}
-		switch {
-		case m.Name == "":
-			return Errorf("mutations[%d]: name is missing", i)
-		case kinds != 1:
-			return refuse("want one of insert, upsert, update, increment, delete, steps, sql and call")
-		case strings.TrimSpace(m.Guard) == "":
-			return refuse("guard is missing; want public, authenticated or an expression")
-		case m.Call == "" && c.Database == "":
-			return refuse("it needs database")
-		case m.Require != "" && c.Database == "":
-			return refuse("require needs database")
-		case m.Call != "" && (c.App.URL == "" || c.App.Secret == ""):
-			return refuse("call needs app.url, and app.secret or app.secret_env")
-		case m.Call != "" && (m.Entity != "" || m.Conflict != ""):
-			return refuse("a call has neither entity nor conflict: the backend performs the write")
-		case slices.ContainsFunc(m.Webhooks, func(name string) bool { return name != "committed" }):
-			return refuse("webhooks has %q, want committed", m.Webhooks)
-		case len(m.Webhooks) > 0 && m.Call != "":
-			return refuse("a call has no webhooks: the backend performs the write")
-		case m.Unfiltered && len(m.SQL) == 0:
-			return refuse("unfiltered needs sql: for other writes, set it on the entity")
-		case m.WithholdRows && len(m.SQL) == 0:
-			return refuse("withhold_rows needs sql: to keep columns of an entity from clients, use its hide")
-		case m.RevealRows && len(m.SQL) == 0:
-			return refuse("reveal_rows needs sql: other writes return the columns that queries show")
-		case m.RevealRows && m.WithholdRows:
-			return refuse("reveal_rows contradicts withhold_rows: remove one of them")
-		case !slices.Contains([]string{"", declared.LastWriteWins, declared.ServerWins}, m.Conflict):
-			return refuse("conflict is %q, want %s or %s", m.Conflict, declared.LastWriteWins, declared.ServerWins)
-		}
-		if engine, _, known := dburl.Parse(string(c.Database)); known && !sqldialect.Of(engine).NoReturning {
-			if err := m.Definition().CheckReturning(engine); err != nil {
-				return refuse("%v", err)
-			}
-		}
-		if m.Upsert != nil || m.Increment != nil || m.Decrement != nil || m.Where != "" || len(m.Steps)+len(m.On)+len(m.InsertOnly)+len(m.MayHide) > 0 {
-			if err := m.Definition().Check(); err != nil {
-				return refuse("%v", err)
-			}
+	engine, _, _ := dburl.Parse(string(c.Database))
+	return firstMistake("mutations", c.Mutations, func(m declared.Mutation) (string, error) {
+		return m.Name, cmp.Or(m.Check(engine), c.checkNeeds(m))
+	})
+}
+
+// checkNeeds returns an error if a mutation needs a setting that the configuration lacks.
+func (c *Config) checkNeeds(m declared.Mutation) error {
+	switch {
+	case m.Call == "" && c.Database == "":
+		return errors.New("it needs database")
+	case m.Require != "" && c.Database == "":
+		return errors.New("require needs database")
+	case m.Call != "" && (c.App.URL == "" || c.App.Secret == ""):
+		return errors.New("call needs app.url, and app.secret or app.secret_env")
+	}
+	return nil
+}
+
+// firstMistake returns the first error of a list of declarations, with its place.
+func firstMistake[D any](list string, all []D, check func(D) (name string, err error)) error {
+	for i, d := range all {
+		switch name, err := check(d); {
+		case name == "":
+			return Errorf("%s[%d]: name is missing", list, i)
+		case err != nil:
+			return Errorf("%s[%d] %q: %s", list, i, name, query.ReasonOf(name, err))
 		}
 	}
 	return nil
