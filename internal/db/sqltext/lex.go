@@ -24,8 +24,8 @@ var symbols = [...][]string{
 
 // Lex splits text into tokens, comments included. If a quote or a comment does not end, or a claim
 // path is invalid, it returns the tokens before that one and an [*Error].
-func Lex(text string, dialect Dialect) ([]Token, error) {
-	var tokens []Token
+func Lex(text string, dialect Dialect) (Tokens, error) {
+	var tokens Tokens
 	for pos := 0; ; {
 		rest := strings.TrimLeft(text[pos:], " \t\r\n\f")
 		if rest == "" {

@@ -1,5 +1,6 @@
-// Package sqltext splits SQL into tokens and quotes names. It is the only code that knows where a
-// string, a comment or a parameter ends, so a text means the same wherever Tidewire reads it.
+// Package sqltext splits SQL into tokens, searches them and quotes names. It is the only code that
+// knows where a string, a comment or a parameter ends, so a text means the same wherever Tidewire
+// reads it.
 package sqltext
 
 import (
@@ -60,6 +61,8 @@ type Token struct {
 	// Text is a name or a string without its quotes, or a parameter without its $ and with a claim
 	// path in canonical spelling. For E'…' strings and all other kinds it equals Raw.
 	Text string
+
+	inner *Tokens // [Tokens.Nest] sets this for an opening bracket.
 }
 
 // End returns the offset after the token's last byte.
@@ -70,15 +73,41 @@ func (t Token) Is(text string) bool {
 	return t.Kind == Symbol && t.Raw == text || t.Kind == Word && strings.EqualFold(t.Raw, text)
 }
 
+// IsAny reports whether the token is one of some symbols or keywords.
+func (t Token) IsAny(words ...string) bool { return slices.ContainsFunc(words, t.Is) }
+
+// IsName reports whether the token is a word or a quoted name.
+func (t Token) IsName() bool { return t.Kind == Word || t.Kind == QuotedName }
+
 // Names reports whether the token is the given name in any case, with or without quotes.
-func (t Token) Names(name string) bool {
-	return (t.Kind == Word || t.Kind == QuotedName) && strings.EqualFold(t.Text, name)
+func (t Token) Names(name string) bool { return t.IsName() && strings.EqualFold(t.Text, name) }
+
+// Opens reports whether the token is an opening parenthesis or square bracket.
+func (t Token) Opens() bool { return t.Kind == Symbol && (t.Raw == "(" || t.Raw == "[") }
+
+// Inner returns the group of an opening bracket after [Tokens.Nest]. It is nil for any other token.
+func (t Token) Inner() Tokens {
+	if t.inner == nil {
+		return nil
+	}
+	return *t.inner
+}
+
+// depthChange returns by how much the number of open brackets grows with the token.
+func (t Token) depthChange() int {
+	switch {
+	case t.Opens() && t.inner == nil:
+		return 1
+	case t.Kind == Symbol && (t.Raw == ")" || t.Raw == "]"):
+		return -1
+	}
+	return 0
 }
 
 // Significant returns the tokens of SQL without its comments, as far as they can be read.
-func Significant(sql string, dialect Dialect) []Token {
+func Significant(sql string, dialect Dialect) Tokens {
 	tokens, _ := Lex(sql, dialect)
-	return slices.DeleteFunc(tokens, func(t Token) bool { return t.Kind == Comment })
+	return tokens.WithoutComments()
 }
 
 // Error describes text that is not a token.

@@ -21,7 +21,7 @@ var (
 
 func lexSQL(sql string) text {
 	tokens, _ := sqltext.Lex(sql, sqltext.PostgreSQL) // reach reports an error
-	return slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment })
+	return text(tokens.WithoutComments())
 }
 
 func isAny(t sqltext.Token, words []string) bool { return slices.ContainsFunc(words, t.Is) }

@@ -327,7 +327,7 @@ func (tr *tracer) parse(sql string, in frame) (_ *body, ok bool) {
 		return nil, false
 	}
 	b := &body{frame: in, tracer: tr}
-	b.text = slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment })
+	b.text = text(tokens.WithoutComments())
 	if in.function != nil && in.function.Language == "plpgsql" {
 		b.bindVariables()
 	}
