@@ -20,6 +20,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // Table is a table with what is known about the values of its columns.
@@ -136,7 +137,7 @@ func Analyze(sql string, engine row.Engine, describe func(row.Name) *Table, notN
 	}
 	ts := a.lex(sql, engine)
 	a.countMentions(ts)
-	for _, statement := range ts.split(";") {
+	for _, statement := range ts.Split(";") {
 		a.statement(statement)
 	}
 	if a.isSpent() {
@@ -154,19 +155,19 @@ func Analyze(sql string, engine row.Engine, describe func(row.Name) *Table, notN
 	return a.Plan
 }
 
-func (a *analyzer) statement(ts terms) {
+func (a *analyzer) statement(ts sqltext.Tokens) {
 	switch {
 	case len(ts) == 0, isControl(ts), a.isSetting(ts):
-	case ts.isQuery():
-		if ts.has(0, "with") && hasWrite(ts) {
+	case isQuery(ts):
+		if ts.Has(0, "with") && hasWrite(ts) {
 			a.Actions = append(a.Actions, Action{})
 		}
 		a.query(ts, nil, nil)
-	case ts.has(0, "insert", "update", "delete"):
+	case ts.Has(0, "insert", "update", "delete"):
 		a.takesAll = true // A trigger may compute what it returns from any column.
 		a.write(ts)
 	default:
-		if !ts.has(0, readingCommands...) {
+		if !ts.Has(0, readingCommands...) {
 			a.Actions = append(a.Actions, Action{})
 		}
 		a.addGap(Gap{Construct: "a command other than SELECT, INSERT, UPDATE or DELETE"})
@@ -174,9 +175,9 @@ func (a *analyzer) statement(ts terms) {
 }
 
 // isControl reports whether a statement only begins, ends or configures a transaction.
-func isControl(ts terms) bool {
-	return ts.has(0, "begin", "start", "commit", "rollback", "savepoint", "release") ||
-		ts.has(0, "set") && (ts.has(1, "transaction", "names") || ts.has(2, "transaction"))
+func isControl(ts sqltext.Tokens) bool {
+	return ts.Has(0, "begin", "start", "commit", "rollback", "savepoint", "release") ||
+		ts.Has(0, "set") && (ts.Has(1, "transaction", "names") || ts.Has(2, "transaction"))
 }
 
 // decisiveWords in a SET choose tables or roles, change what SQL means, or begin another statement.
@@ -184,12 +185,12 @@ var decisiveWords = strings.Fields(`search_path schema role authorization sessio
 	sql_mode standard_conforming_strings transform_null_equals statement (`)
 
 // isSetting reports whether a statement only sets or shows a setting on which no key depends.
-func (a *analyzer) isSetting(ts terms) bool {
-	if ts.has(0, "show") { // MySQL also shows tables and their sizes.
-		return a.dialect.TypedParams || ts.contains("variables") && !ts.contains("where")
+func (a *analyzer) isSetting(ts sqltext.Tokens) bool {
+	if ts.Has(0, "show") { // MySQL also shows tables and their sizes.
+		return a.dialect.TypedParams || ts.Contains("variables") && !ts.Contains("where")
 	}
-	isDecisive := func(t term) bool { return slices.Contains(decisiveWords, strings.ToLower(t.Text)) }
-	return ts.has(0, "set") && !slices.ContainsFunc(ts, isDecisive)
+	isDecisive := func(t sqltext.Token) bool { return slices.Contains(decisiveWords, strings.ToLower(t.Text)) }
+	return ts.Has(0, "set") && !slices.ContainsFunc(ts, isDecisive)
 }
 
 // giveUp notes that a part of the statement is not understood. The analysis goes on, because the
@@ -205,8 +206,8 @@ func (a *analyzer) addGap(g Gap) {
 
 func (a *analyzer) spend(steps int) { a.steps += steps }
 
-// spendOn counts a pass over some terms, each of which costs less than a step.
-func (a *analyzer) spendOn(ts terms) { a.spend(len(ts) / 8) }
+// spendOn counts a pass over some tokens, each of which costs less than a step.
+func (a *analyzer) spendOn(ts sqltext.Tokens) { a.spend(len(ts) / 8) }
 
 func (a *analyzer) isSpent() bool { return a.steps > maxSteps }
 

@@ -5,6 +5,8 @@ import (
 	"hash/crc32"
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // This file finds the columns that cannot affect a result. A statement may read a column if any of
@@ -85,12 +87,12 @@ func (a *analyzer) expandStars(b *block) {
 }
 
 // starOf recognizes * and t.* as an element of a SELECT list, also after words such as DISTINCT.
-func starOf(element terms) (qualifier string, isStar bool) {
+func starOf(element sqltext.Tokens) (qualifier string, isStar bool) {
 	last := len(element) - 1
-	if last >= 2 && element.has(last-1, ".") {
+	if last >= 2 && element.Has(last-1, ".") {
 		qualifier = element[last-2].Text
 	}
-	return qualifier, element.has(last, "*")
+	return qualifier, element.Has(last, "*")
 }
 
 // itemsNamed returns the items that a qualifier may stand for. Without one, those are all items of
@@ -125,13 +127,13 @@ func (a *analyzer) takeRowsOf(it item) {
 }
 
 // noteName looks at a name in an expression, which may stand for a whole row: t or t.* does.
-func (a *analyzer) noteName(ts terms, i int, s *scope) {
+func (a *analyzer) noteName(ts sqltext.Tokens, i int, s *scope) {
 	switch name := ts[i].Text; {
-	case ts.has(i+1, ".") && ts.has(i+2, "*"):
+	case ts.Has(i+1, ".") && ts.Has(i+2, "*"):
 		a.takeRows(s, name)
 	case !a.dialect.TypedParams: // Only PostgreSQL has values that are rows.
-	case ts.has(i+1, "."), ts.has(i-1, "as"):
-	case i >= 2 && ts.has(i-1, "."):
+	case ts.Has(i+1, "."), ts.Has(i-1, "as"):
+	case i >= 2 && ts.Has(i-1, "."):
 		a.noteField(a.itemsNamed(s, ts[i-2].Text), name)
 	default:
 		a.takeRows(s, name)
@@ -159,7 +161,7 @@ func (a *analyzer) haveColumn(items []item, name string) bool {
 			return it.table != nil && it.table.Column(name) >= 0
 		}
 		a.spend(1 + len(it.block.list)/8)
-		return slices.ContainsFunc(it.block.list, func(element terms) bool {
+		return slices.ContainsFunc(it.block.list, func(element sqltext.Tokens) bool {
 			alias, _ := aliasOf(element)
 			qualifier, isStar := starOf(element)
 			return alias == name || isStar && a.haveColumn(a.itemsNamed(it.block.scope, qualifier), name)
@@ -168,9 +170,9 @@ func (a *analyzer) haveColumn(items []item, name string) bool {
 }
 
 // require notes an operand or an element of a SELECT list, if it can only be a column of one table.
-func (a *analyzer) require(element terms, s *scope) {
-	expression, _ := element.cut("as")
-	parts, rest := expression.dotted()
+func (a *analyzer) require(element sqltext.Tokens, s *scope) {
+	expression, _ := element.Cut("as")
+	parts, rest := expression.Dotted()
 	isCertain := len(parts) > 1 || len(parts) == 1 && s.outer == nil && len(s.items) == 1
 	if !isCertain || len(rest) > 0 {
 		return
@@ -184,8 +186,8 @@ func (a *analyzer) require(element terms, s *scope) {
 }
 
 // usesPositions reports whether an ORDER BY may refer to a column by its position.
-func usesPositions(order terms) bool {
-	return order != nil && slices.ContainsFunc(order.split(","), func(element terms) bool {
-		return len(element) == 0 || !element[0].isName()
+func usesPositions(order sqltext.Tokens) bool {
+	return order != nil && slices.ContainsFunc(order.Split(","), func(element sqltext.Tokens) bool {
+		return len(element) == 0 || !element[0].IsName()
 	})
 }

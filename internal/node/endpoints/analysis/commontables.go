@@ -1,6 +1,10 @@
 package analysis
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
+)
 
 // commonTable is a name that WITH defines.
 type commonTable struct {
@@ -8,7 +12,7 @@ type commonTable struct {
 	previous *commonTable // the next one that is visible, of this WITH or of an outer one
 	// body is set if the table has one use, where it is analyzed as a subquery. Any other common
 	// table gets no facts from its uses, and gives them none.
-	body terms
+	body sqltext.Tokens
 }
 
 // latestCommon returns the first of the common tables that a scope sees, or nil.
@@ -32,21 +36,21 @@ func (a *analyzer) findCommon(s *scope, name string) *commonTable {
 }
 
 // commonTables adds the names after WITH to a scope, and returns the query that follows them.
-func (a *analyzer) commonTables(ts terms, into *scope) terms {
-	isRecursive := ts.has(0, "recursive")
-	ts = ts.skip("recursive")
+func (a *analyzer) commonTables(ts sqltext.Tokens, into *scope) sqltext.Tokens {
+	isRecursive := ts.Has(0, "recursive")
+	ts = ts.Skip("recursive")
 	// A body is analyzed without the outer names, although it may take their whole rows.
 	a.takesAll = a.takesAll || into.outer != nil
 	for {
-		head, rest := ts.cut("as")
-		rest = rest.skip("not", "materialized")
-		if len(head) == 0 || len(rest) == 0 || !rest[:1].isSubquery() {
+		head, rest := ts.Cut("as")
+		rest = rest.Skip("not", "materialized")
+		if len(head) == 0 || len(rest) == 0 || !isSubquery(rest[:1]) {
 			a.giveUp()
 			return nil
 		}
 		c := &commonTable{name: head[0].Text, previous: into.latestCommon()}
 		into.common = c
-		switch body := rest[0].inner; {
+		switch body := rest[0].Inner(); {
 		case isRecursive:
 			a.query(body, &scope{common: c}, nil)
 		case len(head) == 1 && a.mentions[strings.ToLower(c.name)] == 2: // One of the two defines it.
@@ -54,7 +58,7 @@ func (a *analyzer) commonTables(ts terms, into *scope) terms {
 		default:
 			a.query(body, &scope{common: c.previous}, nil)
 		}
-		if !rest.has(1, ",") {
+		if !rest.Has(1, ",") {
 			return rest[1:]
 		}
 		ts = rest[2:]
@@ -62,11 +66,11 @@ func (a *analyzer) commonTables(ts terms, into *scope) terms {
 }
 
 // countMentions counts the names that may stand for a common table.
-func (a *analyzer) countMentions(ts terms) {
+func (a *analyzer) countMentions(ts sqltext.Tokens) {
 	for i, t := range ts {
-		if t.isName() && !ts.has(i-1, ".", "as") && !ts.has(i+1, ".") {
+		if t.IsName() && !ts.Has(i-1, ".", "as") && !ts.Has(i+1, ".") {
 			a.mentions[strings.ToLower(t.Text)]++
 		}
-		a.countMentions(t.inner)
+		a.countMentions(t.Inner())
 	}
 }

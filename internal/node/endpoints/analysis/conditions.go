@@ -3,6 +3,8 @@ package analysis
 import (
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // fact is true of each row for which a condition is true. A fact never holds of NULL, so it also
@@ -25,21 +27,21 @@ const (
 
 // condition returns the facts that follow from a condition of WHERE or ON. It also analyzes the
 // subqueries in the condition, which matter only within a context.
-func (a *analyzer) condition(ts terms, b *block, within *context) []*fact {
-	ts = ts.bare()
+func (a *analyzer) condition(ts sqltext.Tokens, b *block, within *context) []*fact {
+	ts = unwrap(ts)
 	a.spendOn(ts)
-	if ts.contains("xor") || a.dialect.PipesAreOr && ts.contains("||") {
+	if ts.Contains("xor") || a.dialect.PipesAreOr && ts.Contains("||") {
 		a.scan(ts, b, within)
 		return nil
 	}
-	if operands := ts.split("or"); len(operands) > 1 {
+	if operands := ts.Split("or"); len(operands) > 1 {
 		var branches [][]*fact
 		for _, operand := range operands {
 			branches = append(branches, a.condition(operand, b, within))
 		}
 		return eitherOf(branches)
 	}
-	if operands := ts.split("and"); len(operands) > 1 {
+	if operands := ts.Split("and"); len(operands) > 1 {
 		var facts []*fact
 		for _, operand := range operands {
 			facts = append(facts, a.condition(operand, b, within)...)
@@ -68,48 +70,48 @@ func isImpossible(facts []*fact) bool {
 }
 
 // predicate is [analyzer.condition] for a condition without AND and OR.
-func (a *analyzer) predicate(ts terms, b *block, within *context) []*fact {
+func (a *analyzer) predicate(ts sqltext.Tokens, b *block, within *context) []*fact {
 	if isFalse(ts) || a.isRuledOut(ts) {
 		return []*fact{{kind: impossible}}
 	}
-	if ts.has(0, "exists") && ts[1:].isSubquery() {
-		inner := a.innerQuery(ts[1].inner, b.scope, within)
+	if ts.Has(0, "exists") && isSubquery(ts[1:]) {
+		inner := a.innerQuery(ts[1].Inner(), b.scope, within)
 		if inner == nil || inner.mayInventRow() {
 			return nil
 		}
 		return inner.context.facts
 	}
-	sides := ts.split("=", "in")
-	if len(sides) != 2 || sides[0].contains("not") {
+	sides := ts.Split("=", "in")
+	if len(sides) != 2 || sides[0].Contains("not") {
 		a.scan(ts, b, within)
 		return a.truthOf(ts, b.scope)
 	}
 	left, right := sides[0], sides[1]
 	a.require(left, b.scope)
-	isIn := ts.has(len(left), "in")
-	comparesQuery := right.isSubquery() && a.areColumns(left.tuple(), b.scope)
+	isIn := ts.Has(len(left), "in")
+	comparesQuery := isSubquery(right) && a.areColumns(tupleOf(left), b.scope)
 	if comparesQuery && isIn {
 		a.scan(left, b, within)
-		return a.inSubquery(left.tuple(), right[0].inner, b, within)
+		return a.inSubquery(tupleOf(left), right[0].Inner(), b, within)
 	}
 	a.scan(ts, b, within)
 	switch {
 	case comparesQuery: // Any row may displace the one that it returns, as under a limit.
-		return a.compared(left.tuple(), a.queryWithoutKeys(right[0].inner, b.scope, within), b.scope)
-	case isIn && len(right) == 1 && right.has(0, "("):
-		return a.inList(left.tuple(), right[0].inner.split(","), b.scope)
+		return a.compared(tupleOf(left), a.queryWithoutKeys(right[0].Inner(), b.scope, within), b.scope)
+	case isIn && len(right) == 1 && right.Has(0, "("):
+		return a.inList(tupleOf(left), right[0].Inner().Split(","), b.scope)
 	case isIn:
 		return nil
-	case len(right) == 2 && right.has(0, "any"):
-		return a.inArray(left, right[1].inner, b.scope)
-	case isCaseCall(left.bare()):
-		return a.caseless(left.bare()[1].inner, right.bare(), b.scope)
+	case len(right) == 2 && right.Has(0, "any"):
+		return a.inArray(left, right[1].Inner(), b.scope)
+	case isCaseCall(unwrap(left)):
+		return a.caseless(unwrap(left)[1].Inner(), unwrap(right), b.scope)
 	}
-	return a.equalities(left.tuple(), right.tuple(), b.scope)
+	return a.equalities(tupleOf(left), tupleOf(right), b.scope)
 }
 
 // isFalse recognizes what ORMs write for an empty list.
-func isFalse(ts terms) bool {
+func isFalse(ts sqltext.Tokens) bool {
 	if len(ts) == 3 && ts[1].Is("=") {
 		return slices.Contains([]string{"0 1", "1 0"}, ts[0].Raw+" "+ts[2].Raw)
 	}
@@ -117,9 +119,9 @@ func isFalse(ts terms) bool {
 }
 
 // isRuledOut recognizes $1 IS NULL for a parameter that is known to have a value.
-func (a *analyzer) isRuledOut(ts terms) bool {
-	operand, rest := ts.cut("is")
-	if len(rest) != 1 || !rest.has(0, "null") {
+func (a *analyzer) isRuledOut(ts sqltext.Tokens) bool {
+	operand, rest := ts.Cut("is")
+	if len(rest) != 1 || !rest.Has(0, "null") {
 		return false
 	}
 	v, ok := valueOf(operand)
@@ -131,8 +133,8 @@ func (a *analyzer) isRuledOut(ts terms) bool {
 }
 
 // truthOf returns the fact of a boolean column that stands alone, or after NOT.
-func (a *analyzer) truthOf(ts terms, s *scope) []*fact {
-	isTrue := !ts.has(0, "not")
+func (a *analyzer) truthOf(ts sqltext.Tokens, s *scope) []*fact {
+	isTrue := !ts.Has(0, "not")
 	if !isTrue {
 		ts = ts[1:]
 	}
@@ -143,15 +145,17 @@ func (a *analyzer) truthOf(ts terms, s *scope) []*fact {
 	return []*fact{{kind: listed, column: c, values: []value{{literal: isTrue}}}}
 }
 
-func isCaseCall(ts terms) bool { return len(ts) == 2 && ts.has(0, "lower", "upper") && ts.has(1, "(") }
+func isCaseCall(ts sqltext.Tokens) bool {
+	return len(ts) == 2 && ts.Has(0, "lower", "upper") && ts.Has(1, "(")
+}
 
 // caseless returns the fact of lower(a) = $1, or of upper(a::text) = upper($1).
-func (a *analyzer) caseless(argument, other terms, s *scope) []*fact {
-	if uncast, typeName := argument.cut("::"); len(typeName) == 1 && typeName.has(0, "text") {
+func (a *analyzer) caseless(argument, other sqltext.Tokens, s *scope) []*fact {
+	if uncast, typeName := argument.Cut("::"); len(typeName) == 1 && typeName.Has(0, "text") {
 		argument = uncast
 	}
 	if isCaseCall(other) {
-		other = other[1].inner
+		other = other[1].Inner()
 	}
 	c, isColumn := a.column(argument, s)
 	v, isValue := valueOf(other)
@@ -162,15 +166,15 @@ func (a *analyzer) caseless(argument, other terms, s *scope) []*fact {
 	return []*fact{{kind: listed, column: c, values: []value{v}}}
 }
 
-func (a *analyzer) areColumns(expressions []terms, s *scope) bool {
-	return !slices.ContainsFunc(expressions, func(expression terms) bool {
+func (a *analyzer) areColumns(expressions []sqltext.Tokens, s *scope) bool {
+	return !slices.ContainsFunc(expressions, func(expression sqltext.Tokens) bool {
 		_, ok := a.column(expression, s)
 		return !ok
 	})
 }
 
 // equalities returns the facts of a = b, or of (a, b) = (c, d).
-func (a *analyzer) equalities(left, right []terms, s *scope) (facts []*fact) {
+func (a *analyzer) equalities(left, right []sqltext.Tokens, s *scope) (facts []*fact) {
 	if len(left) != len(right) {
 		return nil
 	}
@@ -190,10 +194,10 @@ func (a *analyzer) equalities(left, right []terms, s *scope) (facts []*fact) {
 }
 
 // inList returns the facts of a IN (1, 2), or of (a, b) IN ((1, 2), (3, 4)).
-func (a *analyzer) inList(left, list []terms, s *scope) (facts []*fact) {
-	byColumn := make([][]terms, len(left))
+func (a *analyzer) inList(left, list []sqltext.Tokens, s *scope) (facts []*fact) {
+	byColumn := make([][]sqltext.Tokens, len(left))
 	for _, element := range list {
-		parts := element.tuple()
+		parts := tupleOf(element)
 		if len(parts) != len(left) {
 			return nil
 		}
@@ -210,9 +214,9 @@ func (a *analyzer) inList(left, list []terms, s *scope) (facts []*fact) {
 }
 
 // inArray returns the facts of a = ANY($1), or of a = ANY(ARRAY[1, 2]).
-func (a *analyzer) inArray(left, array terms, s *scope) []*fact {
-	if len(array) == 2 && array.has(0, "array") && array.has(1, "[") {
-		return a.inList([]terms{left}, array[1].inner.split(","), s)
+func (a *analyzer) inArray(left, array sqltext.Tokens, s *scope) []*fact {
+	if len(array) == 2 && array.Has(0, "array") && array.Has(1, "[") {
+		return a.inList([]sqltext.Tokens{left}, array[1].Inner().Split(","), s)
 	}
 	c, isColumn := a.column(left, s)
 	v, isValue := valueOf(array)
@@ -225,7 +229,7 @@ func (a *analyzer) inArray(left, array terms, s *scope) []*fact {
 
 // inSubquery returns the facts of a IN (SELECT b …). They also narrow the rows of the subquery,
 // because a row with another value cannot make the condition true.
-func (a *analyzer) inSubquery(left []terms, query terms, b *block, within *context) []*fact {
+func (a *analyzer) inSubquery(left []sqltext.Tokens, query sqltext.Tokens, b *block, within *context) []*fact {
 	if operands := unionOf(query); operands != nil {
 		var branches [][]*fact
 		for _, operand := range operands {
@@ -241,22 +245,22 @@ func (a *analyzer) inSubquery(left []terms, query terms, b *block, within *conte
 }
 
 // unionOf returns the operands of a UNION, or nil unless the query keeps all their rows.
-func unionOf(query terms) []terms {
-	operands := query.split("union")
-	if len(operands) == 1 || query.contains("with", "intersect", "except", "limit", "offset", "fetch") {
+func unionOf(query sqltext.Tokens) []sqltext.Tokens {
+	operands := query.Split("union")
+	if len(operands) == 1 || query.Contains("with", "intersect", "except", "limit", "offset", "fetch") {
 		return nil
 	}
 	for i, operand := range operands {
-		operands[i] = operand.skip("all", "distinct")
-		if operands[i].isSubquery() {
-			operands[i] = operands[i][0].inner
+		operands[i] = operand.Skip("all", "distinct")
+		if isSubquery(operands[i]) {
+			operands[i] = operands[i][0].Inner()
 		}
 	}
 	return operands
 }
 
 // compared returns the facts that some columns equal those which a block returns. It may be nil.
-func (a *analyzer) compared(left []terms, inner *block, s *scope) (facts []*fact) {
+func (a *analyzer) compared(left []sqltext.Tokens, inner *block, s *scope) (facts []*fact) {
 	if inner == nil || inner.mayInventRow() || len(inner.list) != len(left) {
 		return nil
 	}
@@ -271,10 +275,10 @@ func (a *analyzer) compared(left []terms, inner *block, s *scope) (facts []*fact
 }
 
 // oneOf returns the fact that a column equals one of some expressions, if all are values.
-func oneOf(c column, expressions []terms) []*fact {
+func oneOf(c column, expressions []sqltext.Tokens) []*fact {
 	f := &fact{kind: listed, column: c}
 	for _, expression := range expressions {
-		if bare := expression.bare(); len(bare) == 1 && bare[0].Is("null") {
+		if bare := unwrap(expression); len(bare) == 1 && bare[0].Is("null") {
 			continue
 		}
 		v, ok := valueOf(expression)

@@ -75,36 +75,36 @@ var (
 
 // scan goes through expressions of a block that give no facts. It analyzes their subqueries, and
 // notes whatever else they depend on.
-func (a *analyzer) scan(ts terms, b *block, within *context) {
+func (a *analyzer) scan(ts sqltext.Tokens, b *block, within *context) {
 	a.spendOn(ts)
 	for i, t := range ts {
-		if t.isName() {
+		if t.IsName() {
 			a.noteName(ts, i, b.scope)
 		}
 		switch {
-		case t.isGroup():
+		case t.Opens():
 			a.group(ts, i, b, within)
 		case t.Kind == sqltext.String && slices.Contains(clockTexts, strings.ToLower(t.Text)):
 			a.ReadsClock = true
 		case t.Kind != sqltext.Word:
-		case ts.has(i, clockWords...):
+		case ts.Has(i, clockWords...):
 			a.ReadsClock = true
-		case ts.has(i, "over"):
+		case ts.Has(i, "over"):
 			b.picksRows = true
-		case ts.has(i, "select", "table", "join", "into", "set", "delete"), isInTable(ts, i):
+		case ts.Has(i, "select", "table", "join", "into", "set", "delete"), isInTable(ts, i):
 			a.giveUp()
 		}
 	}
 }
 
 // isInTable recognizes SQLite's x IN name, which reads a table.
-func isInTable(ts terms, i int) bool {
-	isMode := ts.has(i+1, "boolean", "natural", "share") // These follow IN in clauses of MySQL.
-	return ts.has(i, "in") && i+1 < len(ts) && ts[i+1].isName() && !isMode
+func isInTable(ts sqltext.Tokens, i int) bool {
+	isMode := ts.Has(i+1, "boolean", "natural", "share") // These follow IN in clauses of MySQL.
+	return ts.Has(i, "in") && i+1 < len(ts) && ts[i+1].IsName() && !isMode
 }
 
 // group scans the brackets at i, which may hold the arguments of a function.
-func (a *analyzer) group(ts terms, i int, b *block, within *context) {
+func (a *analyzer) group(ts sqltext.Tokens, i int, b *block, within *context) {
 	switch a.callBefore(ts, i) {
 	case unknownCall:
 		a.addGap(Gap{Function: ts[i-1].Text})
@@ -115,10 +115,10 @@ func (a *analyzer) group(ts terms, i int, b *block, within *context) {
 		within = b.context // The arguments are evaluated only for rows that meet the conditions.
 	case pureCall:
 	}
-	switch inner := ts[i].inner; {
-	case !inner.isQuery():
+	switch inner := ts[i].Inner(); {
+	case !isQuery(inner):
 		a.scan(inner, b, within)
-	case ts.has(i-1, "exists"):
+	case ts.Has(i-1, "exists"):
 		a.innerQuery(inner, b.scope, within)
 	default:
 		a.query(inner, b.scope, within)
@@ -126,13 +126,13 @@ func (a *analyzer) group(ts terms, i int, b *block, within *context) {
 }
 
 // callBefore returns what the brackets at i call, and notes its name.
-func (a *analyzer) callBefore(ts terms, i int) callKind {
+func (a *analyzer) callBefore(ts sqltext.Tokens, i int) callKind {
 	switch {
-	case i == 0 || !ts[i].Is("(") || !ts[i-1].isName():
+	case i == 0 || !ts[i].Is("(") || !ts[i-1].IsName():
 		return pureCall
-	case ts.has(i-2, "."): // A function with a schema is the application's own.
+	case ts.Has(i-2, "."): // A function with a schema is the application's own.
 		return unknownCall
-	case len(ts[i].inner) == 0 && ts.has(i-1, "date", "time", "datetime", "julianday"):
+	case len(ts[i].Inner()) == 0 && ts.Has(i-1, "date", "time", "datetime", "julianday"):
 		return clockCall
 	}
 	name := strings.ToLower(ts[i-1].Text)

@@ -18,6 +18,11 @@ var formCases = map[row.Engine][]planCase{
 		{`select t.xmin, t.title from tasks t where id = 1`, ``, "tasks.id=1"},
 		{`select count(*), (select count(*) from users) from tasks where 1=0 group by ()`, ``, "users.=*"},
 
+		// Names that are spelled as keywords.
+		{`select 1 as as from tasks where id = 1`, ``, "tasks.id=1"},
+		{`select 1 case, t.title from tasks t where id = 1`, ``, "tasks.id=1"},
+		{`select 1 case; select * from tasks where id = 1`, ``, "tasks.id=1"},
+
 		// Unions.
 		{
 			`select * from teams where id in (select team_id from members where user_id = 1

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // joinWords may stand between a table and the JOIN that follows it.
@@ -11,33 +12,33 @@ var joinWords = []string{"left", "right", "full", "inner", "cross", "outer", "na
 
 // join is an element of FROM.
 type join struct {
-	source terms
-	on     terms
+	source sqltext.Tokens
+	on     sqltext.Tokens
 	isLeft bool
 }
 
 // joins adds the elements of FROM, or of some joins in parentheses, to a block. Their conditions
 // become facts of the context outer, but only if trustsOn is set.
-func (a *analyzer) joins(ts terms, b *block, outer *context, trustsOn bool) {
+func (a *analyzer) joins(ts sqltext.Tokens, b *block, outer *context, trustsOn bool) {
 	if len(ts) == 0 {
 		return
 	}
 	// Under these joins, ON need not hold for a row of the result, whichever table it is from.
-	trustsOn = trustsOn && !ts.contains("right", "full")
-	b.scope.mergesColumns = b.scope.mergesColumns || ts.contains("using", "natural")
+	trustsOn = trustsOn && !ts.Contains("right", "full")
+	b.scope.mergesColumns = b.scope.mergesColumns || ts.Contains("using", "natural")
 	for _, j := range joinsOf(ts) {
 		within := outer
 		if j.isLeft { // ON holds only for the rows of this element.
 			within = &context{outer: outer}
 		}
-		if len(j.source) == 1 && j.source.has(0, "(") && !j.source.isSubquery() {
-			a.joins(j.source[0].inner, b, within, trustsOn)
+		if len(j.source) == 1 && j.source.Has(0, "(") && !isSubquery(j.source) {
+			a.joins(j.source[0].Inner(), b, within, trustsOn)
 		} else {
 			added, alias := a.source(j.source, b, within)
 			b.scope.items = append(b.scope.items, a.aliased(added, alias))
 		}
 		switch {
-		case j.on.contains("on"): // The joins are nested without parentheses.
+		case j.on.Contains("on"): // The joins are nested without parentheses.
 			a.giveUp()
 		case trustsOn:
 			within.add(a.condition(j.on, b, within))
@@ -47,44 +48,44 @@ func (a *analyzer) joins(ts terms, b *block, outer *context, trustsOn bool) {
 	}
 }
 
-func joinsOf(ts terms) (joins []join) {
+func joinsOf(ts sqltext.Tokens) (joins []join) {
 	isNextLeft := false
-	for _, element := range ts.split(",", "join", "straight_join") {
+	for _, element := range ts.Split(",", "join", "straight_join") {
 		j := join{isLeft: isNextLeft}
 		isNextLeft = false
-		for last := len(element) - 1; element.has(last, joinWords...); last-- {
+		for last := len(element) - 1; element.Has(last, joinWords...); last-- {
 			isNextLeft = isNextLeft || element[last].Is("left")
 			element = element[:last]
 		}
-		element, j.on = element.cut("on")
-		j.source, _ = element.cut("using")
+		element, j.on = element.Cut("on")
+		j.source, _ = element.Cut("using")
 		joins = append(joins, j)
 	}
 	return joins
 }
 
 // source analyzes a table, a subquery or a function in FROM, and also returns what follows it.
-func (a *analyzer) source(ts terms, b *block, within *context) (_ item, alias terms) {
+func (a *analyzer) source(ts sqltext.Tokens, b *block, within *context) (_ item, alias sqltext.Tokens) {
 	// Only a lateral subquery sees the earlier elements. It never sees the later ones.
 	visible := b.scope.outer
-	if ts.has(0, "lateral") {
+	if ts.Has(0, "lateral") {
 		visible = new(*b.scope)
 	}
-	ts = ts.skip("lateral", "only")
-	if ts.has(0, "(") && ts[:1].isSubquery() {
-		return a.derived(row.Name{}, ts[0].inner, visible, within), ts[1:]
+	ts = ts.Skip("lateral", "only")
+	if ts.Has(0, "(") && isSubquery(ts[:1]) {
+		return a.derived(row.Name{}, ts[0].Inner(), visible, within), ts[1:]
 	}
-	if ts.has(0, "(") && ts[0].inner.has(0, "values") {
+	if ts.Has(0, "(") && ts[0].Inner().Has(0, "values") {
 		a.scan(ts[:1], b, within)
 		return item{}, ts[1:]
 	}
-	parts, rest := ts.dotted()
+	parts, rest := ts.Dotted()
 	if parts == nil {
 		a.giveUp()
 		return item{}, nil
 	}
 	name := tableName(parts)
-	if rest.has(0, "(") { // It is a function.
+	if rest.Has(0, "(") { // It is a function.
 		a.scan(ts[:len(ts)-len(rest)+1], b, within)
 		return item{name: name}, rest[1:]
 	}
@@ -98,20 +99,20 @@ func (a *analyzer) source(ts terms, b *block, within *context) (_ item, alias te
 }
 
 // derived returns the item for a subquery.
-func (a *analyzer) derived(name row.Name, query terms, visible *scope, within *context) item {
+func (a *analyzer) derived(name row.Name, query sqltext.Tokens, visible *scope, within *context) item {
 	inner, shown := a.subquery(query, visible, within)
 	output := func(name string) (column, bool) { return a.output(shown(), name) }
 	return item{name: name, block: inner, column: output}
 }
 
 // aliased applies what follows a source, such as AS t, to its item.
-func (a *analyzer) aliased(it item, alias terms) item {
-	alias = alias.skip("as")
-	if len(alias) > 0 && alias[0].isName() {
+func (a *analyzer) aliased(it item, alias sqltext.Tokens) item {
+	alias = alias.Skip("as")
+	if len(alias) > 0 && alias[0].IsName() {
 		it.name = row.Name{Table: alias[0].Text}
 		alias = alias[1:]
 	}
-	if len(alias) == 1 && alias[0].isGroup() { // The columns get other names.
+	if len(alias) == 1 && alias[0].Opens() { // The columns get other names.
 		a.takeRowsOf(it)
 		return item{name: it.name}
 	}

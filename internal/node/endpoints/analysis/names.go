@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // column is a column of one use of a table.
@@ -56,8 +57,8 @@ const (
 )
 
 // column returns the column of a table that an expression consists of.
-func (a *analyzer) column(expression terms, s *scope) (column, bool) {
-	parts, rest := expression.bare().dotted()
+func (a *analyzer) column(expression sqltext.Tokens, s *scope) (column, bool) {
+	parts, rest := unwrap(expression).Dotted()
 	if parts == nil || len(rest) > 0 {
 		return column{}, false
 	}
@@ -112,9 +113,9 @@ func (a *analyzer) find(s *scope, qualifier row.Name, name string) (column, matc
 
 // aliasOf returns the name that an element of a SELECT list ends with. isAlias is false if the
 // element is just a column, or has no name. For a + b, it takes b for an alias, which is harmless.
-func aliasOf(element terms) (name string, isAlias bool) {
+func aliasOf(element sqltext.Tokens) (name string, isAlias bool) {
 	last := len(element) - 1
-	if last < 0 || !element[last].isName() {
+	if last < 0 || !element[last].IsName() {
 		return "", false
 	}
 	return element[last].Text, last > 0 && !element[last-1].Is(".")
@@ -142,15 +143,15 @@ func (a *analyzer) output(b *block, name string) (column, bool) {
 }
 
 // returned finds the column of a table that an element of a block's list consists of.
-func (a *analyzer) returned(b *block, element terms) (column, bool) {
-	expression, _ := element.cut("as")
+func (a *analyzer) returned(b *block, element sqltext.Tokens) (column, bool) {
+	expression, _ := element.Cut("as")
 	c, ok := a.column(expression, b.scope)
 	return c, ok && a.isKept(b, c)
 }
 
 // isKept reports whether all rows behind a row of the result have its value in a column.
 func (a *analyzer) isKept(b *block, c column) bool {
-	return b.groupBy == nil || slices.ContainsFunc(b.groupBy, func(expression terms) bool {
+	return b.groupBy == nil || slices.ContainsFunc(b.groupBy, func(expression sqltext.Tokens) bool {
 		grouped, ok := a.column(expression, b.scope)
 		return ok && grouped == c
 	})

@@ -3,6 +3,8 @@ package analysis
 import (
 	"slices"
 	"sync"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // context has facts that hold wherever a part of a statement affects the result. The facts of the
@@ -27,8 +29,8 @@ type use struct {
 type block struct {
 	scope   *scope
 	context *context
-	list    []terms
-	groupBy []terms
+	list    []sqltext.Tokens
+	groupBy []sqltext.Tokens
 
 	aggregates bool
 	hasRollup  bool
@@ -44,13 +46,13 @@ type block struct {
 func (b *block) mayInventRow() bool { return b.hasRollup || b.aggregates && b.groupBy == nil }
 
 // hasRollup reports whether a GROUP BY may have a group of all rows, as () is.
-func hasRollup(groupBy terms) bool {
-	isEmpty := func(t term) bool { return t.Is("(") && len(t.inner) == 0 }
-	return groupBy.contains("rollup", "cube", "grouping") || slices.ContainsFunc(groupBy, isEmpty)
+func hasRollup(groupBy sqltext.Tokens) bool {
+	isEmpty := func(t sqltext.Token) bool { return t.Is("(") && len(t.Inner()) == 0 }
+	return groupBy.Contains("rollup", "cube", "grouping") || slices.ContainsFunc(groupBy, isEmpty)
 }
 
 // clauses are the parts of a SELECT, in their order.
-type clauses [clauseCount]terms
+type clauses [clauseCount]sqltext.Tokens
 
 const (
 	listClause = iota
@@ -65,27 +67,27 @@ const (
 )
 
 // query analyzes a query that sees the names of outer and matters only within a context.
-func (a *analyzer) query(ts terms, outer *scope, within *context) {
+func (a *analyzer) query(ts sqltext.Tokens, outer *scope, within *context) {
 	a.expandStars(a.innerQuery(ts, outer, within))
 }
 
 // innerQuery is [analyzer.query] for a query whose columns may go unread. It returns nil unless the
 // query is a single SELECT.
-func (a *analyzer) innerQuery(ts terms, outer *scope, within *context) *block {
+func (a *analyzer) innerQuery(ts sqltext.Tokens, outer *scope, within *context) *block {
 	a.spend(len(ts) + 10)
 	if a.isSpent() {
 		a.giveUp()
 		return nil
 	}
-	if ts.has(0, "with") {
+	if ts.Has(0, "with") {
 		outer = &scope{outer: outer}
 		ts = a.commonTables(ts[1:], outer)
 	}
-	operands := ts.split("union", "intersect", "except")
+	operands := ts.Split("union", "intersect", "except")
 	var only *block
 	for _, operand := range operands {
-		operand = operand.skip("all", "distinct")
-		if !operand.has(0, "select") {
+		operand = operand.Skip("all", "distinct")
+		if !operand.Has(0, "select") {
 			a.scan(operand, &block{scope: outer, context: within}, within)
 			continue
 		}
@@ -100,7 +102,7 @@ func (a *analyzer) innerQuery(ts terms, outer *scope, within *context) *block {
 }
 
 // clausesOf cuts what follows SELECT into its clauses.
-func (a *analyzer) clausesOf(ts terms) (found clauses) {
+func (a *analyzer) clausesOf(ts sqltext.Tokens) (found clauses) {
 	current, start := listClause, 0
 	for i := 0; i < len(ts) && current != limitClause; i++ {
 		next, keywords := clauseAt(ts, i)
@@ -116,29 +118,29 @@ func (a *analyzer) clausesOf(ts terms) (found clauses) {
 	}
 	found[current] = ts[start:]
 	// These words show that a column with the name offset or window was taken for a keyword.
-	if slices.Concat(found[windowClause], found[limitClause]).contains("from", "or", "xor", "||") {
+	if slices.Concat(found[windowClause], found[limitClause]).Contains("from", "or", "xor", "||") {
 		a.giveUp()
 	}
 	return found
 }
 
 // clauseAt returns the clause that begins at i, or listClause if none does. keywords is the number
-// of terms to skip.
-func clauseAt(ts terms, i int) (clause, keywords int) {
+// of tokens to skip.
+func clauseAt(ts sqltext.Tokens, i int) (clause, keywords int) {
 	switch {
-	case ts.has(i, "from") && !ts.has(i-1, "distinct"):
+	case ts.Has(i, "from") && !ts.Has(i-1, "distinct"):
 		return fromClause, 1
-	case ts.has(i, "where"):
+	case ts.Has(i, "where"):
 		return whereClause, 1
-	case ts.has(i, "group") && ts.has(i+1, "by"):
+	case ts.Has(i, "group") && ts.Has(i+1, "by"):
 		return groupClause, 2
-	case ts.has(i, "having"):
+	case ts.Has(i, "having"):
 		return havingClause, 1
-	case ts.has(i, "window"):
+	case ts.Has(i, "window"):
 		return windowClause, 1
-	case ts.has(i, "order") && ts.has(i+1, "by"):
+	case ts.Has(i, "order") && ts.Has(i+1, "by"):
 		return orderClause, 2
-	case ts.has(i, "limit", "offset", "fetch", "for"), ts.has(i, "lock") && ts.has(i+1, "in"):
+	case ts.Has(i, "limit", "offset", "fetch", "for"), ts.Has(i, "lock") && ts.Has(i+1, "in"):
 		return limitClause, 0
 	}
 	return listClause, 0
@@ -146,17 +148,17 @@ func clauseAt(ts terms, i int) (clause, keywords int) {
 
 // block analyzes the clauses of a SELECT.
 func (a *analyzer) block(c clauses, outer *scope, within *context) *block {
-	list := c[listClause].skip("all", "distinct")
+	list := c[listClause].Skip("all", "distinct")
 	b := &block{
 		scope:      &scope{outer: outer},
 		context:    &context{outer: within},
-		list:       list.split(","),
+		list:       list.Split(","),
 		aggregates: c[havingClause] != nil,
 		hasRollup:  hasRollup(c[groupClause]),
-		picksRows:  c[limitClause] != nil || list.has(0, "on"),
+		picksRows:  c[limitClause] != nil || list.Has(0, "on"),
 	}
 	if c[groupClause] != nil {
-		b.groupBy = c[groupClause].split(",")
+		b.groupBy = c[groupClause].Split(",")
 	}
 	for _, element := range b.list {
 		if name, isAlias := aliasOf(element); isAlias {
@@ -172,11 +174,11 @@ func (a *analyzer) block(c clauses, outer *scope, within *context) *block {
 	for _, element := range b.list {
 		a.require(element, b.scope)
 		// An element t.* is left to [analyzer.expandStars].
-		if _, rest := element.dotted(); len(rest) != 2 || !rest.has(0, ".") || !rest.has(1, "*") {
+		if _, rest := element.Dotted(); len(rest) != 2 || !rest.Has(0, ".") || !rest.Has(1, "*") {
 			a.scan(element, b, results)
 		}
 	}
-	if c[listClause].has(0, "distinct", "distinctrow") || b.groupBy != nil || usesPositions(c[orderClause]) {
+	if c[listClause].Has(0, "distinct", "distinctrow") || b.groupBy != nil || usesPositions(c[orderClause]) {
 		a.expandStars(b)
 	}
 	for _, clause := range c[groupClause:] {
@@ -208,7 +210,7 @@ func (c *context) add(facts []*fact) { c.facts = append(c.facts, facts...) }
 //
 // a task of any team can displace one of team 7. The columns then belong to a second analysis of
 // the query, whose uses stand for the rows that were picked and get no keys themselves.
-func (a *analyzer) subquery(ts terms, outer *scope, within *context) (*block, func() *block) {
+func (a *analyzer) subquery(ts sqltext.Tokens, outer *scope, within *context) (*block, func() *block) {
 	b := a.innerQuery(ts, outer, within)
 	if b == nil || b.mayInventRow() {
 		return b, func() *block { return nil }
@@ -220,7 +222,7 @@ func (a *analyzer) subquery(ts terms, outer *scope, within *context) (*block, fu
 }
 
 // queryWithoutKeys is [analyzer.innerQuery], but forgets the uses that it has recorded.
-func (a *analyzer) queryWithoutKeys(ts terms, outer *scope, within *context) *block {
+func (a *analyzer) queryWithoutKeys(ts sqltext.Tokens, outer *scope, within *context) *block {
 	known := len(a.uses)
 	b := a.innerQuery(ts, outer, within)
 	a.uses = a.uses[:known]

@@ -24,11 +24,11 @@ type value struct {
 }
 
 // valueOf reads a literal or a parameter, with any casts.
-func valueOf(ts terms) (v value, ok bool) {
-	ts = ts.bare()
-	operand, typeName := ts.cut("::")
-	if len(ts) == 2 && ts.has(0, "cast") {
-		operand, typeName = ts[1].inner.cut("as")
+func valueOf(ts sqltext.Tokens) (v value, ok bool) {
+	ts = unwrap(ts)
+	operand, typeName := ts.Cut("::")
+	if len(ts) == 2 && ts.Has(0, "cast") {
+		operand, typeName = ts[1].Inner().Cut("as")
 	}
 	if len(operand) < len(ts) || typeName != nil {
 		return castOf(operand, typeName)
@@ -41,8 +41,8 @@ func valueOf(ts terms) (v value, ok bool) {
 		v.param, _ = strconv.Atoi(t.Text) // A name leaves the value unknown.
 	case t.Kind == sqltext.Number:
 		v.literal = json.Number(t.Text)
-	case ts.has(0, "true", "false"):
-		v.literal = ts.has(0, "true")
+	case ts.Has(0, "true", "false"):
+		v.literal = ts.Has(0, "true")
 	case t.Kind != sqltext.String:
 		return v, false
 	case t.Raw[0] == '\'' && !strings.Contains(t.Text, escaped):
@@ -53,14 +53,14 @@ func valueOf(ts terms) (v value, ok bool) {
 
 // castOf reads a value that is cast to a type, or to an array of one. Only varchar may have a
 // modifier.
-func castOf(operand, typeName terms) (value, bool) {
-	name, rest := typeName.dotted()
+func castOf(operand, typeName sqltext.Tokens) (value, bool) {
+	name, rest := typeName.Dotted()
 	maxLength := 0
-	if typeName.has(0, "varchar") && rest.has(0, "(") && len(rest[0].inner) == 1 {
-		maxLength, _ = strconv.Atoi(rest[0].inner[0].Text) // The database rejects anything else.
+	if typeName.Has(0, "varchar") && rest.Has(0, "(") && len(rest[0].Inner()) == 1 {
+		maxLength, _ = strconv.Atoi(rest[0].Inner()[0].Text) // The database rejects anything else.
 		rest = rest[1:]
 	}
-	isArray := len(rest) == 1 && rest.has(0, "[") && len(rest[0].inner) == 0
+	isArray := len(rest) == 1 && rest.Has(0, "[") && len(rest[0].Inner()) == 0
 	if name == nil || len(rest) > 0 && !isArray {
 		return value{}, false
 	}
