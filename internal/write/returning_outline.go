@@ -13,11 +13,11 @@ type outline struct {
 	text    string
 	dialect sqltext.Dialect
 	// table has the parts of the written table's name, and is nil unless the statement is a write.
-	table phrase
+	table sqltext.Tokens
 	// alias is the name by which the statement refers to that table.
 	alias sqltext.Token
 	// returned is the list after RETURNING.
-	returned phrase
+	returned sqltext.Tokens
 	// joins means that the list can refer to other tables too.
 	joins bool
 	// writesInWith means that a WITH clause has writes of its own.
@@ -26,49 +26,49 @@ type outline struct {
 	removesRows bool
 
 	inserts  bool
-	columns  []string   // of an INSERT; nil if it lists none
-	rows     [][]phrase // of VALUES, or the list of a SELECT
-	conflict []string   // the columns of ON CONFLICT
+	columns  []string           // of an INSERT; nil if it lists none
+	rows     [][]sqltext.Tokens // of VALUES, or the list of a SELECT
+	conflict []string           // the columns of ON CONFLICT
 	// set has the expression for each updated column. It is nil if the statement updates nothing.
-	set map[string]phrase
+	set map[string]sqltext.Tokens
 }
 
 var writeVerbs = []string{"insert", "replace", "update", "delete", "merge"}
 
 func outlineOf(text string, dialect sqltext.Dialect) *outline {
 	o := &outline{text: text, dialect: dialect}
-	p := phrase(sqltext.Significant(text, dialect)).skipAny(";").before(";")
+	p := sqltext.Significant(text, dialect).Skip(";").Before(";")
 	start := 0
-	if p.at(0).Is("with") {
-		start = p.index(writeVerbs...)
+	if p.At(0).Is("with") {
+		start = len(p.Before(writeVerbs...))
 	}
 	for i, t := range p[:start] {
-		isFunction := p.at(i + 1).Is("(")
-		o.writesInWith = o.writesInWith || isAny(t, writeVerbs...) && isAny(p.at(i-1), "(", ")") && !isFunction
+		isFunction := p.At(i + 1).Is("(")
+		o.writesInWith = o.writesInWith || t.IsAny(writeVerbs...) && p.At(i-1).IsAny("(", ")") && !isFunction
 	}
-	verb := p.at(start)
+	verb := p.At(start)
 	// In PostgreSQL the verbs can also be names, as of a WITH clause or a column.
-	isVerb := start == 0 || p.at(start-1).Is(")") && !p[:start].has("select", "values", "table")
-	if !isAny(verb, writeVerbs...) || !isVerb {
+	isVerb := start == 0 || p.At(start-1).Is(")") && !p[:start].Contains("select", "values", "table")
+	if !verb.IsAny(writeVerbs...) || !isVerb {
 		return o
 	}
 	p = p[start+1:]
-	o.removesRows = isAny(verb, "replace", "delete", "merge")
-	if p.at(0).Is("or") {
-		o.removesRows = p.at(1).Is("replace")
-		p = p.skip(2)
+	o.removesRows = verb.IsAny("replace", "delete", "merge")
+	if p.At(0).Is("or") {
+		o.removesRows = p.At(1).Is("replace")
+		p = p.From(2)
 	}
-	p = o.readTable(p.skipAny("into", "from", "only"))
-	o.returned = p.after("returning").before("order", "limit")
-	p = p.before("returning")
+	p = o.readTable(p.Skip("into", "from", "only"))
+	o.returned = p.After("returning").Before("order", "limit")
+	p = p.Before("returning")
 	switch {
-	case isAny(verb, "insert", "replace"):
+	case verb.IsAny("insert", "replace"):
 		o.readInsert(p)
 	case verb.Is("update"):
-		o.joins = p.has("from")
-		o.readSet(p.after("set"))
+		o.joins = p.Contains("from")
+		o.readSet(p.After("set"))
 	default:
-		o.joins = p.has("using")
+		o.joins = p.Contains("using")
 	}
 	return o
 }
@@ -76,75 +76,75 @@ func outlineOf(text string, dialect sqltext.Dialect) *outline {
 func (o *outline) nameOf(t sqltext.Token) string { return foldedName(t, o.dialect) }
 
 // readTable returns what follows the written table and its alias.
-func (o *outline) readTable(p phrase) phrase {
-	o.table, p = p.cutName()
+func (o *outline) readTable(p sqltext.Tokens) sqltext.Tokens {
+	o.table, p = cutName(p)
 	o.alias = o.table[len(o.table)-1]
-	p = p.skipAny("*")
-	isClause := isAny(p.at(0), "set", "where", "using", "returning", "values", "select", "with", "default", "overriding", "table")
+	p = p.Skip("*")
+	isClause := p.At(0).IsAny("set", "where", "using", "returning", "values", "select", "with", "default", "overriding", "table")
 	switch {
-	case p.at(0).Is("as"):
-		o.alias = p.at(1)
-		return p.skip(2)
-	case isIdentifier(p.at(0)) && !isClause && o.dialect == sqltext.PostgreSQL:
+	case p.At(0).Is("as"):
+		o.alias = p.At(1)
+		return p.From(2)
+	case p.At(0).IsName() && !isClause && o.dialect == sqltext.PostgreSQL:
 		o.alias = p[0]
 		return p[1:]
 	}
 	return p
 }
 
-func (o *outline) readSet(p phrase) {
-	o.set = map[string]phrase{}
-	for _, item := range p.before("from", "where").items() {
-		names, rest := item.cutParentheses()
-		values, _ := rest.skipAny("=", "row").cutParentheses()
+func (o *outline) readSet(p sqltext.Tokens) {
+	o.set = map[string]sqltext.Tokens{}
+	for _, item := range p.Before("from", "where").Items() {
+		names, rest := item.CutParentheses()
+		values, _ := rest.Skip("=", "row").CutParentheses()
 		if names == nil {
-			names, values = item, item.after("=")
+			names, values = item, item.After("=")
 		}
-		for _, name := range names.before("=").items() {
-			column := o.nameOf(name.at(0))
-			o.set[column] = values.before(",")
-			if item.at(1).Is("[") || item.at(1).Is(".") || isAny(values.at(0), "select", "with") {
+		for _, name := range names.Before("=").Items() {
+			column := o.nameOf(name.At(0))
+			o.set[column] = values.Before(",")
+			if item.At(1).Is("[") || item.At(1).Is(".") || values.At(0).IsAny("select", "with") {
 				o.set[column] = nil // The value of the column as a whole is unknown.
 			} else {
-				values = values.after(",")
+				values = values.After(",")
 			}
 		}
 	}
 }
 
-func (o *outline) readInsert(p phrase) {
+func (o *outline) readInsert(p sqltext.Tokens) {
 	o.inserts = true
-	if columns, rest := p.cutParentheses(); !isAny(columns.at(0), "select", "with", "values", "table", "(") {
+	if columns, rest := p.CutParentheses(); !columns.At(0).IsAny("select", "with", "values", "table", "(") {
 		o.columns = o.namesIn(columns)
 		p = rest
 	}
-	conflict, _ := p.after("conflict").cutParentheses()
+	conflict, _ := p.After("conflict").CutParentheses()
 	o.conflict = o.namesIn(conflict)
-	if update := p.after("do").after("set"); len(update) > 0 {
+	if update := p.After("do").After("set"); len(update) > 0 {
 		o.readSet(update)
-		if update.has("conflict") { // SQLite allows several ON CONFLICT.
+		if update.Contains("conflict") { // SQLite allows several ON CONFLICT.
 			o.removesRows = true
 			return
 		}
 	}
 	switch {
-	case p.has("union", "except", "intersect"):
-	case p.at(0).Is("values"):
-		for _, list := range p[1:].before("on").items() {
-			values, _ := list.cutParentheses()
-			o.rows = append(o.rows, values.items())
+	case p.Contains("union", "except", "intersect"):
+	case p.At(0).Is("values"):
+		for _, list := range p[1:].Before("on").Items() {
+			values, _ := list.CutParentheses()
+			o.rows = append(o.rows, values.Items())
 		}
-	case p.at(0).Is("select"):
-		items := p[1:].before("from", "where", "on").items()
-		if !slices.ContainsFunc(items, func(item phrase) bool { return item.at(len(item) - 1).Is("*") }) {
-			o.rows = [][]phrase{items}
+	case p.At(0).Is("select"):
+		items := p[1:].Before("from", "where", "on").Items()
+		if !slices.ContainsFunc(items, func(item sqltext.Tokens) bool { return item.At(len(item) - 1).Is("*") }) {
+			o.rows = [][]sqltext.Tokens{items}
 		}
 	}
 }
 
 // namesIn returns the items of a list that are bare names.
-func (o *outline) namesIn(list phrase) (names []string) {
-	for _, item := range list.items() {
+func (o *outline) namesIn(list sqltext.Tokens) (names []string) {
+	for _, item := range list.Items() {
 		name := ""
 		if len(item) == 1 {
 			name = o.nameOf(item[0])
@@ -155,7 +155,7 @@ func (o *outline) namesIn(list phrase) (names []string) {
 }
 
 // writes reports whether the statement writes a table of some name, in any schema.
-func (o *outline) writes(table string) bool { return o.table.at(len(o.table) - 1).Names(table) }
+func (o *outline) writes(table string) bool { return o.table.At(len(o.table) - 1).Names(table) }
 
 // folded is [outline.nameOf] for a name from the catalog.
 func (o *outline) folded(column string) string {
@@ -192,8 +192,8 @@ func (o *outline) storedParams(column string, all []string) (params []string) {
 	return params
 }
 
-func soleParam(expression phrase) string {
-	rest := slices.DeleteFunc(expression.withoutTypes(), func(t sqltext.Token) bool { return isAny(t, "(", ")") })
+func soleParam(expression sqltext.Tokens) string {
+	rest := slices.DeleteFunc(withoutTypes(expression), func(t sqltext.Token) bool { return t.IsAny("(", ")") })
 	if len(rest) == 1 && rest[0].Kind == sqltext.Param {
 		return rest[0].Text
 	}
@@ -209,16 +209,16 @@ var (
 // constants, the time and what the client knows, as SET done = NOT done does.
 func (o *outline) followsFromOld(column string) bool {
 	column = o.folded(column)
-	expression := o.set[column].withoutTypes()
+	expression := withoutTypes(o.set[column])
 	for i, t := range expression {
 		var isKnown bool
-		switch next := expression.at(i + 1); {
+		switch next := expression.At(i + 1); {
 		case t.Kind == sqltext.Param:
 			isKnown = !isUnknownToClient(t.Text) || t.Text == now
-		case !isIdentifier(t), isAny(t, plainKeywords...):
+		case !t.IsName(), t.IsAny(plainKeywords...):
 			isKnown = true
 		case next.Is("("):
-			isKnown = isAny(t, plainFunctions...)
+			isKnown = t.IsAny(plainFunctions...)
 		case next.Is("."):
 			isKnown = o.nameOf(t) == o.nameOf(o.alias)
 		default:

@@ -48,9 +48,9 @@ func (o *outline) unfilterable(columns []string) string {
 	if o.table == nil {
 		return "the rows of a SELECT or a WITH clause"
 	}
-	for _, item := range o.returned.items() {
+	for _, item := range o.returned.Items() {
 		if reason := o.faultOf(item, columns); reason != "" {
-			return item.in(o.text) + ", which " + reason
+			return item.In(o.text) + ", which " + reason
 		}
 	}
 	return ""
@@ -63,16 +63,16 @@ const (
 )
 
 // faultOf says how an item breaks the rule, or returns "".
-func (o *outline) faultOf(item phrase, columns []string) string {
+func (o *outline) faultOf(item sqltext.Tokens, columns []string) string {
 	if len(item) == 1 && item[0].Is("*") && o.joins {
 		return "has the columns of other tables too"
 	}
-	if slices.ContainsFunc(item, func(t sqltext.Token) bool { return isAny(t, "select", "table") }) {
+	if item.Mentions("select", "table") {
 		return hasSubquery
 	}
-	expression := item.withoutTypes()
+	expression := withoutTypes(item)
 	for i, t := range expression {
-		previous, next := expression.at(i-1), expression.at(i+1)
+		previous, next := expression.At(i-1), expression.At(i+1)
 		switch {
 		case previous.Is("."): // This is a later part of a name, or a field of a value.
 		case t.Is("with") && i == 0: // RETURNING WITH (OLD AS o) renames the versions of the row.
@@ -82,11 +82,11 @@ func (o *outline) faultOf(item phrase, columns []string) string {
 			if t.Is("in") && !next.Is("(") {
 				return hasSubquery
 			}
-		case t.Is("u") && next.Is("&") && expression.at(i+2).Kind == sqltext.QuotedName:
+		case t.Is("u") && next.Is("&") && expression.At(i+2).Kind == sqltext.QuotedName:
 			return "has a name with Unicode escapes"
-		case isIdentifier(t):
-			name, rest := expression[i:].cutName()
-			isFunctionOrType := rest.at(0).Is("(") || rest.at(0).Kind == sqltext.String
+		case t.IsName():
+			name, rest := cutName(expression[i:])
+			isFunctionOrType := rest.At(0).Is("(") || rest.At(0).Kind == sqltext.String
 			isAlone := i == 0 && len(rest) == 0
 			if fault := o.faultOfName(name, isAlone, columns); fault != "" && !isFunctionOrType {
 				return fault
@@ -104,7 +104,7 @@ var (
 )
 
 // faultOfName judges a name in PostgreSQL that is neither a function's nor a type's.
-func (o *outline) faultOfName(name phrase, isAlone bool, columns []string) string {
+func (o *outline) faultOfName(name sqltext.Tokens, isAlone bool, columns []string) string {
 	last := name[len(name)-1]
 	isColumn := columns == nil || slices.Contains(columns, o.nameOf(last)) || slices.Contains(systemColumns, o.nameOf(last))
 	if len(name) > 1 {
@@ -118,7 +118,7 @@ func (o *outline) faultOfName(name phrase, isAlone bool, columns []string) strin
 		return ""
 	}
 	switch {
-	case isColumn, isAny(last, operatorWords...):
+	case isColumn, last.IsAny(operatorWords...):
 		return ""
 	case slices.Contains([]string{o.nameOf(o.alias), "old", "new"}, o.nameOf(last)):
 		return hasWholeRow

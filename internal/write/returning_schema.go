@@ -143,7 +143,7 @@ func (w *Write) checkReturning(ctx context.Context) error {
 // least one, unless the statement breaks the rule.
 func (w *Write) checkReturned(ctx context.Context, db signer, n int) ([]sqltx.Column, error) {
 	o := w.sql[n].outline
-	written := o.table.in(o.text)
+	written := o.table.In(o.text)
 	signature, err := db.Signature(ctx, "SELECT * FROM "+written)
 	if err != nil {
 		return nil, err
@@ -160,7 +160,7 @@ func (w *Write) checkReturned(ctx context.Context, db signer, n int) ([]sqltx.Co
 	}
 	reason := o.unfilterable(names)
 	if isView {
-		reason = o.returned.in(o.text) + " of the view " + written
+		reason = o.returned.In(o.text) + " of the view " + written
 	}
 	if reason != "" {
 		return nil, fmt.Errorf("%w: %w", query.ErrDefinition, unfilterableError(n, reason))

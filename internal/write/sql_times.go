@@ -95,7 +95,7 @@ func storedTime(c row.Column, sample timeformat.Sample, param, text string) (any
 // writtenTable describes the table that a statement writes, as far as its times need that. Asking
 // the database itself would wait for the transaction, and make the feed follow the table.
 func writtenTable(ctx context.Context, tx Tx, o *outline) (*row.Table, error) {
-	name := o.table.at(len(o.table) - 1).Text
+	name := o.table.At(len(o.table) - 1).Text
 	const sql = "SELECT name, type, coalesce(dflt_value, ''), pk FROM pragma_table_info(?1)"
 	anyValue := row.Column{Type: row.SQLiteType("", "", false)}
 	result := &row.Table{Engine: row.SQLite, Columns: slices.Repeat([]row.Column{anyValue}, 4)}
@@ -125,7 +125,7 @@ func (o *outline) numberedStores(table *row.Table) (stores []numberedStore) {
 		if o.columns != nil {
 			position = slices.Index(o.columns, name)
 		}
-		values := []phrase{o.set[name]}
+		values := []sqltext.Tokens{o.set[name]}
 		for _, listed := range o.rows {
 			if position >= 0 && position < len(listed) {
 				values = append(values, listed[position])
