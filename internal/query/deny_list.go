@@ -148,7 +148,7 @@ func (s *statement) waiverOf(src *source, rule *node) string {
 		if !isActorID(p.param) {
 			continue
 		}
-		for _, at := range s.text.equalTo(p.param, src.table) {
+		for _, at := range columnsEqualTo(s.text, p.param, src.table) {
 			column := src.table.Columns[at]
 			// A name without a table may be that of another table's column.
 			fits := src.reads.Has(at) && (!s.q.dialect().TypedParams || s.info.Params[i].Kind == column.Type.Kind)
@@ -160,18 +160,18 @@ func (s *statement) waiverOf(src *source, rule *node) string {
 	return strings.Join(tests, " OR ")
 }
 
-// equalTo returns the columns of a table that the text compares with a parameter by =. It returns
-// none unless such a comparison follows each read of the table, because a read without one, as in
-// one branch of a UNION, relies on the entity.
-func (s sqlText) equalTo(param string, t *row.Table) (columns []int) {
-	isParam := func(i int) bool { return s.at(i).Kind == syntax.TokenParam && s.at(i).Text == param }
-	comparisons := slices.DeleteFunc(s.mentions(t), func(m mention) bool {
-		isCompared := s.at(m.before).Is("=") && isParam(m.before-1) || s.at(m.after).Is("=") && isParam(m.after+1)
+// columnsEqualTo returns the columns of a table that the text compares with a parameter by =. It
+// returns none unless such a comparison follows each read of the table, because a read without one,
+// as in one branch of a UNION, relies on the entity.
+func columnsEqualTo(s sqltext.Tokens, param string, t *row.Table) (columns []int) {
+	isParam := func(i int) bool { return s.At(i).Kind == sqltext.Param && s.At(i).Text == param }
+	comparisons := slices.DeleteFunc(mentionsIn(s, t), func(m mention) bool {
+		isCompared := s.At(m.before).Is("=") && isParam(m.before-1) || s.At(m.after).Is("=") && isParam(m.after+1)
 		return !isCompared
 	})
 	nextRead := len(s)
 	for i := range slices.Backward(s) {
-		if !s[i].Names(t.Table) || s.at(i+1).Is(".") {
+		if !s[i].Names(t.Table) || s.At(i+1).Is(".") {
 			continue
 		}
 		if !slices.ContainsFunc(comparisons, func(m mention) bool { return i < m.after && m.after <= nextRead }) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -140,7 +141,7 @@ func (l *linker) set(name string) {
 		panic(err)
 	}
 	for _, t := range text {
-		if t.Kind == syntax.TokenParam {
+		if t.Kind == sqltext.Param {
 			l.param(t.Text)
 		}
 	}

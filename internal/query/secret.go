@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // A column with [row.Column.Secret] is withheld unless the user has listed it: in the entity, or in
@@ -119,15 +120,15 @@ func (c *compiler) checkSearchable(t term) error {
 // withoutEntity returns what a statement may read of a table that has no entity: all columns but
 // the secret ones that only a * or a whole row would take. To name a column is to list it.
 func (s *statement) withoutEntity(r *tableRead) Visibility {
-	texts := []sqlText{s.text}
+	texts := []sqltext.Tokens{s.text}
 	for _, rel := range s.info.Relations {
 		view, _ := lexStatement(rel.View, r.table.Engine) // A view that cannot be read names nothing.
 		texts = append(texts, view)
 	}
 	v := Visibility{Columns: []string{}}
 	for _, c := range r.table.Columns {
-		names := func(t sqlToken) bool { return strings.EqualFold(t.Text, c.Name) }
-		isNamed := slices.ContainsFunc(texts, func(text sqlText) bool { return slices.ContainsFunc(text, names) })
+		names := func(t sqltext.Token) bool { return strings.EqualFold(t.Text, c.Name) }
+		isNamed := slices.ContainsFunc(texts, func(text sqltext.Tokens) bool { return slices.ContainsFunc(text, names) })
 		if !c.Secret || isNamed {
 			v.Columns = append(v.Columns, c.Name)
 		}
@@ -140,7 +141,7 @@ func (s *statement) unlistedHint(reads []*tableRead) string {
 	for _, r := range reads {
 		for _, i := range r.columns {
 			name := r.table.Columns[i].Name
-			isNamed := slices.ContainsFunc(s.text, func(t sqlToken) bool { return strings.EqualFold(t.Text, name) })
+			isNamed := slices.ContainsFunc(s.text, func(t sqltext.Token) bool { return strings.EqualFold(t.Text, name) })
 			if err := r.rule.checkListed(r.entity, r.table, name); err != nil && isNamed {
 				return err.Error()
 			}

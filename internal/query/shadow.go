@@ -291,15 +291,15 @@ func (s *statement) inlineViews(reads []*tableRead) (ctes [][]any, err error) {
 		}
 		return !slices.ContainsFunc(reads, func(r *tableRead) bool { return r.table.Name == rel.Name && r.label != "" })
 	})
-	unqualify := func(text sqlText) sqlText {
+	withoutSchemas := func(text sqltext.Tokens) sqltext.Tokens {
 		for _, rel := range replaced {
 			if rel.Qualified || s.readsWithheld() {
-				text = text.unqualify(rel.Name)
+				text = unqualify(text, rel.Name)
 			}
 		}
 		return text
 	}
-	s.text = unqualify(s.text)
+	s.text = withoutSchemas(s.text)
 	for _, rel := range replaced {
 		if rel.Qualified && slices.ContainsFunc(s.info.Relations, func(o sqlinfo.Relation) bool { return o.Table == rel.Table && o.Schema != rel.Schema }) {
 			return nil, fmt.Errorf("%s cannot be told from a relation of the same name in another schema", rel.Name)
@@ -316,11 +316,11 @@ func (s *statement) inlineViews(reads []*tableRead) (ctes [][]any, err error) {
 			continue
 		}
 		text, err := lexStatement(rel.View, s.q.Table.Engine)
-		as := slices.IndexFunc(text, func(t sqlToken) bool { return t.Is("as") })
+		as := text.Index("as")
 		if err != nil || as < 0 {
 			return nil, fmt.Errorf("the definition of view %s is too long or cannot be read", rel.Name)
 		}
-		ctes = append(ctes, slices.Concat([]any{sqltext.Quote(rel.Table)}, s.fragmentsOf(text[:as]), []any{" AS NOT MATERIALIZED ("}, s.fragmentsOf(unqualify(text[as+1:])), []any{") "}))
+		ctes = append(ctes, slices.Concat([]any{sqltext.Quote(rel.Table)}, s.fragmentsOf(text[:as]), []any{" AS NOT MATERIALIZED ("}, s.fragmentsOf(withoutSchemas(text[as+1:])), []any{") "}))
 	}
 	return ctes, nil
 }
@@ -370,6 +370,6 @@ func (s *statement) watchTable(src *source, watch string, conditions ...*node) {
 		s.inWatch = true
 		conditions = append(conditions, s.expand(fmt.Sprintf("%s: watch of %s", s.spec.Name, src.table.Table), watch, in, false, 0))
 	}
-	src.compared = s.text.compared(src.table)
+	src.compared = comparedColumns(s.text, src.table)
 	s.dependOn(&subquery{sources: []*source{src}, where: conjunction(conditions), result: -1})
 }

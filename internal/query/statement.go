@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqlinfo"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -19,7 +20,7 @@ type statement struct {
 	shadowed bool      // entities replace their tables
 	asRole   bool      // see [Definition.RowSecurity]
 	denyList *denyList // nil unless it is one
-	text     sqlText
+	text     sqltext.Tokens
 	params   []*sqlParam
 	info     *sqlinfo.Select // of the text as written
 	out      *derived
@@ -44,7 +45,7 @@ func (c *compiler) statement(spec Set, shadowed bool, list *denyList) (_ *derive
 	if s.text, err = lexStatement(spec.SQL, c.q.Table.Engine); err != nil {
 		return nil, nil, err
 	}
-	if !slices.ContainsFunc([]string{"select", "with", "values", "table", "("}, s.text.at(0).Is) {
+	if !s.text.Has(0, "select", "with", "values", "table", "(") {
 		return nil, nil, errors.New("sql is a single SELECT")
 	}
 	if s.info, err = s.analyze(s.body()); err != nil {
@@ -75,23 +76,23 @@ func (c *compiler) statement(spec Set, shadowed bool, list *denyList) (_ *derive
 
 func (s *statement) body() []any { return s.bodyOf(s.text) }
 
-func (s *statement) bodyOf(text sqlText) []any {
+func (s *statement) bodyOf(text sqltext.Tokens) []any {
 	return slices.Concat([]any{"SELECT * FROM ("}, s.fragmentsOf(text), []any{") AS _q"})
 }
 
 // fragmentsOf turns text into fragments. It rewrites IN $list for the database.
-func (s *statement) fragmentsOf(text sqlText) (sql []any) {
+func (s *statement) fragmentsOf(text sqltext.Tokens) (sql []any) {
 	for i, t := range text {
-		if t.Kind != syntax.TokenParam {
-			sql = append(sql, t.raw)
+		if t.Kind != sqltext.Param {
+			sql = append(sql, spaced(text, i))
 			continue
 		}
-		switch p := s.paramOf(t.Token); {
-		case !text.at(i - 1).Is("in"):
+		switch p := s.paramOf(t); {
+		case !text.At(i - 1).Is("in"):
 			sql = append(sql, " ", p)
 		case !s.q.dialect().ArrayParams:
 			p.list, sql = true, append(sql, " (SELECT +value FROM json_each(", p, "))")
-		case text.at(i - 2).Is("not"):
+		case text.At(i - 2).Is("not"):
 			p.list, sql = true, append(sql[:len(sql)-2], " <> ALL(", p, ")")
 		default:
 			p.list, sql = true, append(sql[:len(sql)-1], " = ANY(", p, ")")
@@ -100,7 +101,7 @@ func (s *statement) fragmentsOf(text sqlText) (sql []any) {
 	return sql
 }
 
-func (s *statement) paramOf(t syntax.Token) *sqlParam {
+func (s *statement) paramOf(t sqltext.Token) *sqlParam {
 	if i := slices.IndexFunc(s.params, func(p *sqlParam) bool { return p.param == t.Text }); i >= 0 {
 		return s.params[i]
 	}
@@ -206,7 +207,7 @@ func (s *statement) typed(columns []row.Column) []row.Column {
 		if at := slices.IndexFunc(s.info.Columns, func(o row.Column) bool { return o.Name == c.Name }); at >= 0 {
 			declared = s.info.Columns[at].Type.Name
 		}
-		columns[i].Type = row.SQLiteType(cmp.Or(declared, sqliteResults[s.text.producer(c.Name)], "ANY"), "", false)
+		columns[i].Type = row.SQLiteType(cmp.Or(declared, sqliteResults[producerOf(s.text, c.Name)], "ANY"), "", false)
 	}
 	return columns
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidewire/tidewire/internal/query/syntax"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // assumedEvery is the interval of a query that reads $now or a relative time, but declares none.
@@ -32,17 +32,17 @@ func (s *statement) clockLiteral() string {
 		return ""
 	}
 	for i, t := range s.text {
-		if t.Kind != syntax.TokenString || !relativeTime.MatchString(t.raw) {
+		if t.Kind != sqltext.String || !relativeTime.MatchString(t.Raw) {
 			continue
 		}
 		accepts := func(replace func(word string) string) bool {
 			text := slices.Clone(s.text)
-			text[i].raw = relativeTime.ReplaceAllStringFunc(t.raw, replace)
+			text[i].Raw = relativeTime.ReplaceAllStringFunc(t.Raw, replace)
 			_, err := s.analyze(s.bodyOf(text))
 			return err == nil
 		}
 		if !accepts(func(string) string { return "word" }) && accepts(fixedTime) {
-			return strings.TrimSpace(t.raw)
+			return t.Raw
 		}
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // The text that reaches the database has the tokens that were checked.
@@ -19,11 +20,11 @@ func FuzzLexStatement(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for _, token := range text {
-			written += token.raw
+		for i := range text {
+			written += spaced(text, i)
 		}
 		again, err := lexStatement(written, engine)
-		if err != nil || !slices.EqualFunc(text, again, func(a, b sqlToken) bool { return a.raw == b.raw }) || text.producer("n") != again.producer("n") {
+		if err != nil || !slices.EqualFunc(text, again, func(a, b sqltext.Token) bool { return a.Raw == b.Raw }) || producerOf(text, "n") != producerOf(again, "n") {
 			t.Fatalf("%q became %q: %v", s, written, err)
 		}
 	})

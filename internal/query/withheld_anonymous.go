@@ -66,7 +66,7 @@ func (s *statement) scannedAmong(relations []row.Name) []row.Name {
 	var ctes [][]any
 	for _, m := range s.info.Mentions {
 		if m.Within == (row.Name{}) {
-			text = text.unqualify(m.Name)
+			text = unqualify(text, m.Name)
 			rows := "SELECT * FROM pg_catalog.unnest(NULL::" + sqltext.QuoteTable(m.Name) + "[])"
 			ctes = append(ctes, []any{sqltext.Quote(m.Table) + " AS MATERIALIZED (" + rows + ") "})
 		}
@@ -80,7 +80,7 @@ func (s *statement) scannedAmong(relations []row.Name) []row.Name {
 }
 
 // anonymousBody has the constant NULL for $actor.id, and a subquery for each other parameter.
-func (s *statement) anonymousBody(text sqlText) []any {
+func (s *statement) anonymousBody(text sqltext.Tokens) []any {
 	body := s.bodyOf(text)
 	for i, part := range body {
 		p, isParam := part.(*sqlParam)
