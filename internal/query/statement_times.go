@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
 )
 
@@ -37,10 +38,10 @@ func CompareInstants(s Statement, inputs []int, tables []*row.Table, declared ..
 		r.declared = append(r.declared, strconv.Itoa(i+1))
 	}
 	r.w = &writer{q: &Query{Table: &row.Table{Engine: row.SQLite}}, args: slices.Clone(s.Args)}
-	r.w.q.Definition.Limit = bit(r.tokens.has("limit")) // It decides the ranges.
+	r.w.q.Definition.Limit = bit(r.tokens.Mentions("limit")) // It decides the ranges.
 	copied := 0
-	for _, start := range r.tokens.conditionStarts() {
-		if r.tokens.at(start).Pos < copied {
+	for _, start := range conditionStarts(r.tokens) {
+		if r.tokens.At(start).Pos < copied {
 			continue
 		}
 		if sql, end := r.condition(start); sql != "" {
@@ -75,7 +76,7 @@ func isTimeText(text string) bool {
 // timeRewriter holds the state of [CompareInstants].
 type timeRewriter struct {
 	w      *writer
-	tokens numberedText
+	tokens sqltext.Tokens
 	texts  map[string]string // the inputs that are texts, by their number
 	tables []*row.Table
 	// declared has the numbers of the inputs that are declared as times.
@@ -85,24 +86,24 @@ type timeRewriter struct {
 // condition returns new SQL for the condition that begins at a token, and the index after that
 // condition. The SQL is empty if the condition stays as it is.
 func (r *timeRewriter) condition(start int) (sql string, end int) {
-	left := r.tokens.operand(start)
+	left := operandAt(r.tokens, start)
 	end = start + len(left)
-	operator, size := r.tokens.operator(end)
+	operator, size := operatorAt(r.tokens, end)
 	o := operator.op
 	end += size
-	right := r.tokens.operand(end)
+	right := operandAt(r.tokens, end)
 	end += len(right)
-	var high numberedText
+	var high sqltext.Tokens
 	if o == opBetween {
-		if !r.tokens.at(end).Is("and") {
+		if !r.tokens.At(end).Is("and") {
 			return "", 0
 		}
-		high = r.tokens.operand(end + 1)
+		high = operandAt(r.tokens, end+1)
 		end += 1 + len(high)
 	}
-	isWhole := len(left) > 0 && size > 0 && len(right) > 0 && r.tokens.endsCondition(end)
+	isWhole := len(left) > 0 && size > 0 && len(right) > 0 && endsCondition(r.tokens, end)
 	// In a = b < c, the equality binds last. In a = b = c, it binds first.
-	if !isWhole || r.tokens.at(start-1).Is("=") && (o < opLt || o > opGe) {
+	if !isWhole || r.tokens.At(start-1).Is("=") && (o < opLt || o > opGe) {
 		return "", 0
 	}
 	before := len(r.w.args)
@@ -121,17 +122,17 @@ func (r *timeRewriter) condition(start int) (sql string, end int) {
 }
 
 // compared returns a comparison, which is one of instants if it has a name and a time.
-func (r *timeRewriter) compared(left numberedText, o op, right numberedText) string {
-	if left.param() != "" {
+func (r *timeRewriter) compared(left sqltext.Tokens, o op, right sqltext.Tokens) string {
+	if paramNumber(left) != "" {
 		left, right = right, left
 		o = o.flipped()
 	}
-	column, text := left.String(), r.texts[right.param()]
-	asWritten := column + operators[o] + right.String()
+	column, text := sqlOf(left), r.texts[paramNumber(right)]
+	asWritten := column + operators[o] + sqlOf(right)
 	n := r.leaf(left, o)
 	at, isInstant := r.instantOf(n, text)
 	isRange := o >= opLt && o <= opGe
-	if !isInstant || !isRange && !r.mayEqual(n, right.param()) {
+	if !isInstant || !isRange && !r.mayEqual(n, paramNumber(right)) {
 		return asWritten
 	}
 	instants := r.w.instantTest(n, n.timeInput.clock, column, at, at)
@@ -156,10 +157,10 @@ func (r *timeRewriter) comparesAsText(column, input string, at time.Time) string
 }
 
 // member returns an IN, which also finds the instants of the times in its list.
-func (r *timeRewriter) member(left, list numberedText) string {
+func (r *timeRewriter) member(left, list sqltext.Tokens) string {
 	n := r.leaf(left, opGe)
 	var instants []int64
-	for _, param := range list.listedParams() {
+	for _, param := range listedParams(list) {
 		for _, text := range itemsOf(r.texts[param]) {
 			at, isInstant := r.instantOf(n, text)
 			if isInstant && r.mayEqual(n, param) && at.Equal(at.Truncate(time.Millisecond)) {
@@ -170,18 +171,18 @@ func (r *timeRewriter) member(left, list numberedText) string {
 	if instants == nil {
 		return ""
 	}
-	column := left.String()
+	column := sqlOf(left)
 	all, _ := json.Marshal(instants) // They are only numbers.
 	test := "coalesce(" + n.timeInput.reader.SQL(column) + " IN (SELECT value FROM json_each(" +
 		r.w.placeholder(row.TextValue(string(all)), row.Type{}) + ")), 0)"
 	test = r.w.withinRanges(n, n.timeInput.clock, column, time.UnixMilli(slices.Min(instants)), test)
-	return "(" + column + " IN " + list.String() + " OR " + test + ")"
+	return "(" + column + " IN " + sqlOf(list) + " OR " + test + ")"
 }
 
 // leaf returns a comparison of a column, which becomes the writer's only term. It returns nil if
 // the operand is no name.
-func (r *timeRewriter) leaf(name numberedText, o op) *node {
-	if !name.isName() {
+func (r *timeRewriter) leaf(name sqltext.Tokens, o op) *node {
+	if !isDottedName(name) {
 		return nil
 	}
 	var found []row.Column
