@@ -34,12 +34,12 @@ func lexStatement(s string, engine row.Engine) (_ sqltext.Tokens, err error) {
 		if t.IsAny(sqldialect.Of(engine).OwnParams...) {
 			fail(t.Pos, "a parameter is $name or $actor.name, and a cast is CAST(value AS type)")
 		}
-		if _, err := syntax.TokenOf(t); err != nil {
+		if err := syntax.CheckParam(t); err != nil {
 			return nil, inPart("sql", err)
 		}
 		depth += bit(t.Is("(")) - bit(t.Is(")"))
 		if depth < 0 || t.Is(";") {
-			fail(t.Pos, "unexpected %q: expected a single SELECT", t.Raw)
+			fail(t.Pos, "unexpected %s: expected a single SELECT", t)
 		}
 	}
 	if depth > 0 {

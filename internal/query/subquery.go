@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
@@ -99,7 +100,7 @@ func (c *compiler) from(item syntax.FromItem) *node {
 	case c.catalog.Schema != "":
 		name = c.catalog.Schema + "." + name
 	}
-	s := c.q.addSource(c.table(name, item.Name.Kind == syntax.TokenWord && !item.Visible, pos))
+	s := c.q.addSource(c.table(name, item.Name.Kind == sqltext.Word && !item.Visible, pos))
 	s.negated = c.negations > 0
 	s.inRule = c.inAccessRule() || item.Visible && c.part == "where"
 	c.scope.aliases, c.scope.sources = append(c.scope.aliases, item.Alias.Text), append(c.scope.sources, s)

@@ -5,12 +5,13 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
 // writableRule compiles what IN WRITABLE requires beyond IN VISIBLE: the entity's rules for the row
 // before and after an update, and PostgreSQL's policies. s is the source of the entity's table.
-func (c *compiler) writableRule(entity syntax.Token, s *source) (parts []*node) {
+func (c *compiler) writableRule(entity sqltext.Token, s *source) (parts []*node) {
 	name := entity.Text
 	var permit Permit
 	if ask := c.catalog.Updates; ask != nil {

@@ -5,6 +5,7 @@ package sqltext
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
@@ -35,8 +36,10 @@ func DialectOf(engine row.Engine) Dialect {
 type Kind uint8
 
 const (
+	// End is the kind of the zero token, which stands for a place outside the text.
+	End Kind = iota
 	// Word is a keyword or a name without quotes.
-	Word Kind = iota + 1
+	Word
 	// QuotedName is a name in quotes.
 	QuotedName
 	// String is a string constant.
@@ -67,6 +70,14 @@ type Token struct {
 
 // End returns the offset after the token's last byte.
 func (t Token) End() int { return t.Pos + len(t.Raw) }
+
+// String describes the token for an error message.
+func (t Token) String() string {
+	if t.Kind == End {
+		return "the end"
+	}
+	return strconv.Quote(t.Text)
+}
 
 // Is reports whether the token is the given symbol, or the given keyword in any case.
 func (t Token) Is(text string) bool {

@@ -2,47 +2,10 @@ package syntax
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
-
-// The kinds of tokens.
-const (
-	TokenEnd = iota
-	TokenWord
-	TokenQuoted
-	TokenParam
-	TokenNumber
-	TokenString
-	TokenSymbol
-)
-
-// Token is a word, a name, a value or a symbol. Its Text has no quotes, and no $.
-type Token struct {
-	Kind int
-	Text string
-	Pos  int
-}
-
-// Is reports whether the token is a keyword or a symbol.
-func (t Token) Is(s string) bool {
-	return t.Kind == TokenSymbol && t.Text == s || t.Kind == TokenWord && strings.EqualFold(t.Text, s)
-}
-
-func (t Token) String() string {
-	if t.Kind == TokenEnd {
-		return "the end"
-	}
-	return fmt.Sprintf("%q", t.Text)
-}
-
-// tokenKinds has no entry for comments, which never reach a parser.
-var tokenKinds = map[sqltext.Kind]int{
-	sqltext.Word: TokenWord, sqltext.QuotedName: TokenQuoted, sqltext.Param: TokenParam,
-	sqltext.Number: TokenNumber, sqltext.String: TokenString, sqltext.Symbol: TokenSymbol,
-}
 
 const noComments = "comments are not supported"
 
@@ -61,11 +24,9 @@ func (p *parser) lex(s string) {
 		case (t.Kind == sqltext.String || t.Kind == sqltext.QuotedName) && strings.Contains(t.Text, "\x00"):
 			p.fail(t.Pos, "a quote that does not end")
 		}
-		token, err := TokenOf(t)
-		if err != nil {
+		if err := CheckParam(t); err != nil {
 			panic(err)
 		}
-		p.tokens = append(p.tokens, token)
 	}
 	if invalid, ok := errors.AsType[*sqltext.Error](err); ok {
 		if strings.HasPrefix(s[invalid.Pos:], "/*") {
@@ -73,20 +34,13 @@ func (p *parser) lex(s string) {
 		}
 		p.fail(invalid.Pos, "%v", invalid)
 	}
-	p.tokens = append(p.tokens, Token{TokenEnd, "", len(s)})
+	p.tokens = append(tokens, sqltext.Token{Kind: sqltext.End, Pos: len(s)})
 }
 
-// TokenOf converts a token other than a comment. It returns an [*Error] for a parameter without a
-// name.
-func TokenOf(t sqltext.Token) (Token, error) {
+// CheckParam returns an [*Error] if a token is a parameter without a name.
+func CheckParam(t sqltext.Token) error {
 	if t.Kind == sqltext.Param && (t.Text == "" || t.Text[0] >= '0' && t.Text[0] <= '9') {
-		return Token{}, &Error{t.Pos, "a parameter is $ and a name"}
+		return &Error{t.Pos, "a parameter is $ and a name"}
 	}
-	return Token{tokenKinds[t.Kind], t.Text, t.Pos}, nil
+	return nil
 }
-
-// IsName reports whether the token is a word or a quoted name.
-func (t Token) IsName() bool { return t.Kind == TokenWord || t.Kind == TokenQuoted }
-
-// Names reports whether the token is the given name, in any case.
-func (t Token) Names(name string) bool { return t.IsName() && strings.EqualFold(t.Text, name) }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // Bounds of a definition.
@@ -23,7 +24,7 @@ type Error struct {
 func (e *Error) Error() string { return fmt.Sprintf("at %d: %s", e.Pos+1, e.Text) }
 
 type parser struct {
-	tokens []Token
+	tokens sqltext.Tokens
 	at     int
 	depth  int
 	leaves int
@@ -54,7 +55,7 @@ func ParseScaled(text string, scale int) (_ Expr, err error) {
 	p := &parser{scale: scale}
 	p.lex(text)
 	e := p.or()
-	if t := p.peek(); t.Kind != TokenEnd {
+	if t := p.peek(); t.Kind != sqltext.End {
 		p.fail(t.Pos, "expected AND, OR or the end, not %s", t)
 	}
 	return e, nil
@@ -65,7 +66,7 @@ func ParseOrder(text string) (items []OrderItem, err error) {
 	defer catch(&err)
 	p := &parser{scale: 1}
 	p.lex(text)
-	for p.peek().Kind != TokenEnd {
+	for p.peek().Kind != sqltext.End {
 		if len(items) > 0 {
 			p.expect(",")
 		}
@@ -76,7 +77,7 @@ func ParseOrder(text string) (items []OrderItem, err error) {
 		if p.accept("collate") {
 			t := p.next()
 			name := strings.ToUpper(t.Text)
-			if t.Kind != TokenWord && t.Kind != TokenQuoted || name != "C" && name != "BINARY" {
+			if !t.IsName() || name != "C" && name != "BINARY" {
 				p.fail(t.Pos, `the collations of an order are "C" (PostgreSQL) and BINARY (SQLite)`)
 			}
 			it.Bytes = true
@@ -97,11 +98,11 @@ func ParseOrder(text string) (items []OrderItem, err error) {
 	return items, nil
 }
 
-func (p *parser) peek() Token { return p.tokens[p.at] }
+func (p *parser) peek() sqltext.Token { return p.tokens[p.at] }
 
-func (p *parser) next() Token {
+func (p *parser) next() sqltext.Token {
 	t := p.tokens[p.at]
-	if t.Kind != TokenEnd {
+	if t.Kind != sqltext.End {
 		p.at++
 	}
 	return t
@@ -178,7 +179,7 @@ func (p *parser) test() Expr {
 	e := Test{Left: p.operand(), Pos: p.peek().Pos}
 	p.count(e.Pos)
 	t := p.next()
-	if t.Kind == TokenSymbol {
+	if t.Kind == sqltext.Symbol {
 		switch t.Text {
 		case "=", "<>", "<", "<=", ">", ">=":
 			e.Op = t.Text
@@ -216,7 +217,7 @@ func (p *parser) test() Expr {
 		e.Args = []Operand{p.operand()}
 		if p.accept("escape") {
 			t := p.next()
-			if t.Kind != TokenString {
+			if t.Kind != sqltext.String {
 				p.fail(t.Pos, "ESCAPE takes a 'character', not %s", t)
 			}
 			e.Escape = &t.Text
@@ -238,10 +239,10 @@ func (p *parser) test() Expr {
 		}
 		return e
 	}
-	if t.Kind == TokenSymbol && t.Text != ")" {
+	if t.Kind == sqltext.Symbol && t.Text != ")" {
 		p.fail(t.Pos, "operator %s is not supported", t)
 	}
-	if t.Kind != TokenEnd {
+	if t.Kind != sqltext.End {
 		p.at--
 	}
 	return e // a boolean
@@ -249,7 +250,7 @@ func (p *parser) test() Expr {
 
 func (p *parser) in(e Test) Expr {
 	e.Op = "in"
-	if t := p.peek(); t.Kind == TokenParam {
+	if t := p.peek(); t.Kind == sqltext.Param {
 		e.List = true
 		e.Args = []Operand{p.param()}
 		return e
@@ -280,7 +281,7 @@ func (p *parser) in(e Test) Expr {
 
 func (p *parser) param() Operand {
 	t := p.next()
-	if t.Kind != TokenParam {
+	if t.Kind != sqltext.Param {
 		p.fail(t.Pos, "expected a $parameter that is a list, not %s", t)
 	}
 	return Operand{Kind: IsParam, Text: t.Text, Pos: t.Pos}
@@ -296,21 +297,21 @@ func (p *parser) primary() Operand {
 	t := p.next()
 	o := Operand{Text: t.Text, Pos: t.Pos}
 	switch t.Kind {
-	case TokenParam:
+	case sqltext.Param:
 		o.Kind = IsParam
-	case TokenNumber:
+	case sqltext.Number:
 		o.Kind = IsNumber
-	case TokenString:
+	case sqltext.String:
 		o.Kind = IsString
-	case TokenQuoted:
+	case sqltext.QuotedName:
 		return p.column(t)
-	case TokenWord:
+	case sqltext.Word:
 		return p.word(t, o)
 	default:
 		if t.Is("(") {
 			return p.parenthesized(t.Pos)
 		}
-		if (t.Is("-") || t.Is("+")) && p.peek().Kind == TokenNumber {
+		if (t.Is("-") || t.Is("+")) && p.peek().Kind == sqltext.Number {
 			o.Kind = IsNumber
 			o.Text = strings.TrimPrefix(t.Text+p.next().Text, "+")
 			return o
@@ -323,7 +324,7 @@ func (p *parser) primary() Operand {
 	return o
 }
 
-func (p *parser) word(t Token, o Operand) Operand {
+func (p *parser) word(t sqltext.Token, o Operand) Operand {
 	lower := strings.ToLower(t.Text)
 	switch {
 	case lower == "true":
@@ -347,7 +348,7 @@ func (p *parser) word(t Token, o Operand) Operand {
 		}
 	case reserved[lower]:
 		p.fail(t.Pos, "expected a column, a $parameter or a literal, not %s", t)
-	case p.peek().Kind == TokenString:
+	case p.peek().Kind == sqltext.String:
 		if typeKinds[lower] == 0 {
 			p.fail(t.Pos, "%s is not a type of literals", t)
 		}
@@ -364,14 +365,14 @@ func (p *parser) word(t Token, o Operand) Operand {
 }
 
 // column reads a column, which may follow its table.
-func (p *parser) column(t Token) Operand {
+func (p *parser) column(t sqltext.Token) Operand {
 	o := Operand{Kind: IsColumn, Pos: t.Pos}
 	if p.accept(".") {
 		if o.Table, t = t.Text, p.name(); p.peek().Is("(") {
 			p.fail(o.Pos, "function %s.%s is not supported: use $actor, or declare a rule", o.Table, t.Text)
 		}
 	}
-	o.Text, o.Bare = t.Text, t.Kind == TokenWord
+	o.Text, o.Bare = t.Text, t.Kind == sqltext.Word
 	return o
 }
 
@@ -379,9 +380,9 @@ func (p *parser) column(t Token) Operand {
 func (p *parser) typeName() string {
 	t := p.next()
 	name := strings.ToLower(t.Text)
-	if t.Kind == TokenWord && name == "double" {
+	if t.Kind == sqltext.Word && name == "double" {
 		p.expect("precision")
-	} else if t.Kind != TokenWord || typeKinds[name] == 0 {
+	} else if t.Kind != sqltext.Word || typeKinds[name] == 0 {
 		p.fail(t.Pos, "%s is not a type of literals; cast to another type, or use a generated column", t)
 	}
 	return name

@@ -2,6 +2,8 @@ package syntax
 
 import (
 	"slices"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 var binaryOperators = []string{"->>", "->", "||", "@>", "<@", "&&", "@@", "?"}
@@ -33,7 +35,7 @@ func (p *parser) cast() Operand {
 		p.expect("interval")
 		text := p.next()
 		var ok bool
-		if o.Shift, ok = parseInterval(text.Text, t.Is("-")); !ok || text.Kind != TokenString {
+		if o.Shift, ok = parseInterval(text.Text, t.Is("-")); !ok || text.Kind != sqltext.String {
 			p.fail(text.Pos, "expected an interval such as '7 days' or '1 hour 30 minutes'")
 		}
 	}
@@ -90,20 +92,8 @@ func (p *parser) opensOperand() bool {
 	if p.tokens[p.at+1].Is("select") {
 		return true
 	}
-	depth := 0
-	for i, t := range p.tokens[p.at:] {
-		if t.Is("(") {
-			depth++
-		} else if t.Is(")") {
-			depth--
-		}
-		if depth == 0 {
-			after := p.tokens[p.at+i+1]
-			return after.Kind == TokenSymbol && !after.Is(")") && !after.Is(",") ||
-				slices.ContainsFunc([]string{"in", "is", "not", "like", "ilike", "between"}, after.Is)
-		}
-	}
-	return false
+	after := p.tokens.At(p.tokens.Closing(p.at) + 1)
+	return after.Kind == sqltext.Symbol && !after.IsAny(")", ",") || after.IsAny("in", "is", "not", "like", "ilike", "between")
 }
 
 // anyOf reads what follows = ANY or <> ALL.

@@ -3,6 +3,8 @@ package syntax
 import (
 	"slices"
 	"strings"
+
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 )
 
 // unsupportedClauses maps a keyword to what to write instead.
@@ -15,14 +17,14 @@ var unsupportedClauses = map[string]string{
 }
 
 func (p *parser) rejectClause() {
-	if t := p.peek(); t.Kind == TokenWord && unsupportedClauses[strings.ToLower(t.Text)] != "" {
+	if t := p.peek(); t.Kind == sqltext.Word && unsupportedClauses[strings.ToLower(t.Text)] != "" {
 		p.fail(t.Pos, "%s is not supported in a subquery: %s", strings.ToUpper(t.Text), unsupportedClauses[strings.ToLower(t.Text)])
 	}
 }
 
 // atSelect reports whether a subquery begins, after its opening parenthesis.
 func (p *parser) atSelect() bool {
-	return p.peek().Is("select") || p.peek().Is("with") && p.tokens[p.at+1].Kind == TokenWord
+	return p.peek().Is("select") || p.peek().Is("with") && p.tokens[p.at+1].Kind == sqltext.Word
 }
 
 // selects reads SELECTs joined by UNION, and the closing parenthesis.
@@ -95,15 +97,15 @@ func (p *parser) fromItem() FromItem {
 	t := p.peek()
 	word := strings.ToLower(t.Text)
 	keyword := reserved[word] || unsupportedClauses[word] != "" || slices.Contains([]string{"inner", "join", "on", "union"}, word)
-	if p.accept("as") || t.Kind == TokenQuoted || t.Kind == TokenWord && !keyword {
+	if p.accept("as") || t.Kind == sqltext.QuotedName || t.Kind == sqltext.Word && !keyword {
 		item.Alias = p.name()
 	}
 	return item
 }
 
-func (p *parser) name() Token {
+func (p *parser) name() sqltext.Token {
 	t := p.next()
-	if t.Kind != TokenWord && t.Kind != TokenQuoted {
+	if !t.IsName() {
 		p.fail(t.Pos, "expected a name, not %s", t)
 	}
 	return t

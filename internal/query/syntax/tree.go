@@ -6,6 +6,8 @@
 // From 0. A text has at most [MaxText] bytes, 64 levels and 1,024 comparisons and values.
 package syntax
 
+import "github.com/tidewire/tidewire/internal/db/sqltext"
+
 // Expr is a condition: a [Logical] or a [Test]. Parentheses leave no node.
 type Expr any
 
@@ -99,7 +101,7 @@ type Selection struct {
 
 // FromItem is a table or an entity in FROM.
 type FromItem struct {
-	Schema, Name, Alias Token
+	Schema, Name, Alias sqltext.Token
 	Visible             bool // it names an entity
 	Writable            bool // IN WRITABLE: the entity's rules for updates apply as well
 	On                  Expr
