@@ -39,7 +39,7 @@ func actingForeignKeys(definition string) []foreignKey {
 func foreignKeysIn(definition string) (keys []foreignKey) {
 	for line := range strings.Lines(definition) {
 		tokens := sqltext.Significant(line, sqltext.SQLite)
-		if len(tokens) < 3 || !tokens[0].Is("constraint") || !tokens[2].Is("foreign") {
+		if !tokens.Has(0, "constraint") || !tokens.Has(2, "foreign") {
 			continue
 		}
 		keys = append(keys, parseForeignKey(tokens[3:]))
@@ -48,7 +48,7 @@ func foreignKeysIn(definition string) (keys []foreignKey) {
 }
 
 // parseForeignKey reads the tokens that follow FOREIGN.
-func parseForeignKey(tokens []sqltext.Token) foreignKey {
+func parseForeignKey(tokens sqltext.Tokens) foreignKey {
 	var key foreignKey
 	names := &key.columns // where the next name in parentheses belongs
 	event := &key.onDelete

@@ -48,7 +48,7 @@ func rewrite(text, database string) (string, []int) {
 				order = append(order, n-1)
 				replace(t, "?")
 			}
-		} else if t.Raw == `"public"` && i+1 < len(tokens) && tokens[i+1].Is(".") {
+		} else if t.Raw == `"public"` && tokens.Has(i+1, ".") {
 			replace(t, sqltext.Quote(database))
 		}
 	}

@@ -108,8 +108,7 @@ func (ts *truncationSearch) HandleEvent(event *replication.BinlogEvent) error {
 func (ts *truncationSearch) noteStatement(statement, database string) {
 	tokens := sqltext.Significant(statement, sqltext.SQLite)
 	skip := func(words ...string) bool {
-		isAhead := len(tokens) > len(words) &&
-			slices.EqualFunc(tokens[:len(words)], words, sqltext.Token.Is)
+		isAhead := len(tokens) > len(words) && tokens.Spells(0, words...)
 		if isAhead {
 			tokens = tokens[len(words):]
 		}

@@ -261,49 +261,31 @@ func ours(name string) bool {
 	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
 }
 
-// schemaTokens returns the tokens of a statement in the schema, without comments. SQLite has
-// accepted the statement, so the only possible error is a last comment that does not end.
-func schemaTokens(sql string) []sqltext.Token {
-	tokens, _ := sqltext.Lex(sql, sqltext.SQLite)
-	return slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment })
-}
-
 // parseIndex returns the operands, without ASC or DESC, and the condition of a CREATE INDEX
 // statement as they were written.
 func parseIndex(sql string) (operands []string, where string, err error) {
-	tokens := schemaTokens(sql)
-	depth, from := 0, 0
-	for i, t := range tokens {
-		if depth == 1 && (t.Is(",") || t.Is(")")) {
-			end := t.Pos
-			if last := tokens[i-1]; last.Is("asc") || last.Is("desc") {
-				end = last.Pos
-			}
-			operands = append(operands, strings.TrimSpace(sql[from:end]))
-			from = t.End()
-		}
-		switch {
-		case t.Is("("):
-			if depth == 0 {
-				from = t.End()
-			}
-			depth++
-		case t.Is(")") && depth > 1:
-			depth--
-		case t.Is(")"):
-			if rest := tokens[i+1:]; len(rest) > 0 && rest[0].Is("where") {
-				where = strings.TrimSpace(sql[rest[0].End():])
-			}
-			return operands, where, nil
-		}
+	tokens := sqltext.Significant(sql, sqltext.SQLite)
+	open := tokens.Index("(")
+	if open < 0 || tokens.Closing(open) == len(tokens) {
+		return nil, "", errors.New("it ends early")
 	}
-	return nil, "", errors.New("it ends early")
+	list, rest := tokens[open:].CutParentheses()
+	for _, operand := range list.Items() {
+		if last := len(operand) - 1; operand.Has(last, "asc", "desc") {
+			operand = operand[:last]
+		}
+		operands = append(operands, operand.In(sql))
+	}
+	if rest.Has(0, "where") {
+		where = strings.TrimSpace(sql[rest[0].End():])
+	}
+	return operands, where, nil
 }
 
 // isAfter reports whether a CREATE TRIGGER statement creates a trigger that fires after the change.
 func isAfter(sql string) bool {
-	tokens := schemaTokens(sql)
-	event := slices.IndexFunc(tokens, func(t sqltext.Token) bool { return t.Is("insert") || t.Is("update") || t.Is("delete") })
+	tokens := sqltext.Significant(sql, sqltext.SQLite)
+	event := tokens.Index("insert", "update", "delete")
 	// The schema stores CREATE TRIGGER and then the name, which may itself be "after".
 	const name = 2
 	return event-1 > name && tokens[event-1].Is("after")

@@ -83,17 +83,8 @@ func readsAsOwner(view *survey.Table) string {
 
 // viewOrder returns the clause that decides which rows are the first. A view keeps its own order.
 func viewOrder(t *survey.Table, shown []row.Column) string {
-	tokens, _ := sqltext.Lex(t.View, sqltext.PostgreSQL) // PostgreSQL has printed it.
-	depth := 0
-	for _, token := range tokens {
-		switch {
-		case token.Is("("):
-			depth++
-		case token.Is(")"):
-			depth--
-		case depth == 0 && token.Is("order"):
-			return ""
-		}
+	if sqltext.Significant(t.View, sqltext.PostgreSQL).Contains("order") {
+		return ""
 	}
 	var positions []string
 	for i, c := range shown {

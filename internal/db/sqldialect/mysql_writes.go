@@ -3,7 +3,6 @@ package sqldialect
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/feed"
@@ -121,7 +120,7 @@ func mysqlExpression(shown string, isMariaDB bool) string {
 		shown = strings.NewReplacer(`\'`, `'`, `\\`, `\`).Replace(shown)
 	}
 	tokens := sqltext.Significant(shown, sqltext.DialectOf(row.MySQL))
-	if strings.Contains(shown, `\`) || slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("nextval") }) {
+	if strings.Contains(shown, `\`) || tokens.Mentions("nextval") {
 		return ""
 	}
 	return shown

@@ -22,7 +22,7 @@ func (d *Dialect) ForUsers(sql string) string {
 			continue
 		}
 		out.WriteString(sql[from:t.Pos])
-		if t.Text == "public" && i+1 < len(tokens) && tokens[i+1].Is(".") {
+		if t.Text == "public" && tokens.Has(i+1, ".") {
 			from = tokens[i+1].End()
 			continue
 		}

@@ -70,7 +70,7 @@ func (c sqliteCatalog) definition(ctx context.Context, s Selector, name row.Name
 func (c sqliteCatalog) Predicate(ctx context.Context, s Selector, x sqlinfo.Index) (Predicate, error) {
 	ddl, err := c.definition(ctx, s, row.Name{Schema: x.Table.Schema, Table: x.Name})
 	tokens := sqltext.Significant(ddl, sqltext.SQLite)
-	where := slices.IndexFunc(tokens, func(t sqltext.Token) bool { return t.Is("where") })
+	where := tokens.Index("where")
 	if where < 0 {
 		return Predicate{}, cmp.Or(err, feed.ErrAltered)
 	}
@@ -109,9 +109,8 @@ func (c sqliteCatalog) Triggers(ctx context.Context, s Selector, table row.Name)
 // own triggers may write back. SQLite's triggers cannot assign to NEW.
 func changesRowsOn(trigger, event string) bool {
 	tokens := sqltext.Significant(trigger, sqltext.SQLite)
-	first := slices.IndexFunc(tokens, func(t sqltext.Token) bool { return t.Is("insert") || t.Is("update") || t.Is("delete") })
-	return first >= 0 && tokens[first].Is(event) &&
-		slices.ContainsFunc(tokens[first+1:], func(t sqltext.Token) bool { return t.Is("into") || t.Is("update") || t.Is("delete") })
+	first := tokens.Index("insert", "update", "delete")
+	return first >= 0 && tokens[first].Is(event) && tokens[first+1:].Mentions("into", "update", "delete")
 }
 
 func (c sqliteCatalog) Defaults(ctx context.Context, s Selector, t *row.Table) ([]Default, error) {
@@ -148,23 +147,11 @@ func isBareDefault(t sqltext.Token) bool {
 
 // generationOf returns the expression of a generated column from SQLite's CREATE TABLE, or "".
 func generationOf(ddl, column string) string {
-	tokens := sqltext.Significant(ddl, sqltext.SQLite)
-	depth, start := 0, -1
-	inColumn := false
-	for i, t := range tokens {
-		switch {
-		case t.Is("("):
-			depth++
-			if depth == 2 && inColumn && tokens[i-1].Is("as") {
-				start = t.Pos
-			}
-		case t.Is(")"):
-			depth--
-			if depth == 1 && start >= 0 {
-				return ddl[start:t.End()]
-			}
-		case depth == 1 && (tokens[i-1].Is("(") || tokens[i-1].Is(",")):
-			inColumn = strings.EqualFold(t.Text, column)
+	definitions := sqltext.Significant(ddl, sqltext.SQLite).After("(").Before(")")
+	for _, definition := range definitions.Items() {
+		expression := definition.After("as")
+		if strings.EqualFold(definition.At(0).Text, column) && expression.At(0).Is("(") {
+			return expression[:expression.Closing(0)+1].In(ddl)
 		}
 	}
 	return ""
@@ -177,8 +164,7 @@ func (c sqliteCatalog) ReusesKeys(ctx context.Context, s Selector, t *row.Table)
 		return false, nil
 	}
 	ddl, err := c.definition(ctx, s, t.Name)
-	counts := func(t sqltext.Token) bool { return t.Is("autoincrement") }
-	return ddl != "" && !slices.ContainsFunc(sqltext.Significant(ddl, sqltext.SQLite), counts), err
+	return ddl != "" && !sqltext.Significant(ddl, sqltext.SQLite).Mentions("autoincrement"), err
 }
 
 // Fingerprint returns the query for the table's DDL.

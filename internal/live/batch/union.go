@@ -58,7 +58,7 @@ func union(table *row.Table, b query.Branch, inputs [][]any) feed.Batch {
 }
 
 // writeRenumbered writes SQL whose parameters come after those that a statement has so far.
-func writeRenumbered(to *strings.Builder, sql string, tokens []sqltext.Token, earlier int) {
+func writeRenumbered(to *strings.Builder, sql string, tokens sqltext.Tokens, earlier int) {
 	copied := 0
 	for _, t := range tokens {
 		if t.Kind != sqltext.Param {
