@@ -152,14 +152,14 @@ func (ts Tokens) Skip(words ...string) Tokens {
 
 // TopLevel yields the positions, from one on, of the tokens that can separate two operands. A group
 // in brackets and a CASE are each yielded by their first token, and the AND of a BETWEEN is left
-// out. Neither CASE nor BETWEEN reaches past a comma or a semicolon.
+// out. Neither CASE nor BETWEEN reaches past a comma, a semicolon or the end of its group.
 func (ts Tokens) TopLevel(from int) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		cases, betweens := 0, 0
 		for i := from; i < len(ts); i = ts.Closing(i) + 1 {
 			isInside := cases > 0
 			switch {
-			case ts.Has(i, ",", ";"):
+			case ts.Has(i, ",", ";", ")", "]"):
 				cases, betweens = 0, 0
 				isInside = false
 			case ts.Has(i, "case"):

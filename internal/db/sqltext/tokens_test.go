@@ -67,6 +67,7 @@ func TestFlatAndNestedListsAreCutAlike(t *testing.T) {
 		{split("and"), "case when t.end and a between 1 and 2 then b end and c", "case when t . end and a between 1 and 2 then b end | c"},
 		{split(","), "1 case, f(a, b), 2 end,", "1 case | f ( a , b ) | 2 end | "},
 		{split(";"), "select 1 case; select 2", "select 1 case | select 2"},
+		{split(")"), "select 1 case) from t", "select 1 case | from t"},
 		{parentheses, "(a, (b)) c", "a , ( b ) | c"},
 		{parentheses, "a (b)", " | a ( b )"},
 		{dotted, `public."my tasks".id = 1`, "public/my tasks/id | = 1"},

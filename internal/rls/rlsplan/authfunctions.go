@@ -30,18 +30,18 @@ func onlyReadsItsClaim(f *survey.Function, config sqlrole.Config) bool {
 	for i, t := range s {
 		var plain bool
 		switch {
-		case t.Kind == sqltext.String && s.at(i-2).Is("current_setting"):
+		case t.Kind == sqltext.String && s.At(i-2).Is("current_setting"):
 			plain = holdsClaim(config.Source(t.Text), claim)
 		case t.Kind == sqltext.String:
-			plain = t.Text == "" || t.Text == claim && s.at(i-1).Is("->>") || t.Text == "{}" && claim == ""
-		case s.at(i - 1).Is("as"): // the name of the result, or a type
-			plain = !s.at(i + 1).Is("(")
-		case s.name(i) == "auth":
-			plain = s.at(i+1).Is(".") && s.name(i+2) == "jwt"
-		case s.name(i) == "jwt":
-			plain = s.name(i-2) == "auth"
+			plain = t.Text == "" || t.Text == claim && s.At(i-1).Is("->>") || t.Text == "{}" && claim == ""
+		case s.At(i - 1).Is("as"): // the name of the result, or a type
+			plain = !s.At(i + 1).Is("(")
+		case nameAt(s, i) == "auth":
+			plain = s.At(i+1).Is(".") && nameAt(s, i+2) == "jwt"
+		case nameAt(s, i) == "jwt":
+			plain = nameAt(s, i-2) == "auth"
 		default:
-			plain = isAny(t, plainWords)
+			plain = t.IsAny(plainWords...)
 		}
 		if !plain {
 			return false

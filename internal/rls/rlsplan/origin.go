@@ -97,8 +97,8 @@ func (b *body) equalColumns(in *block, from *source, t *survey.Table) map[string
 		return equal
 	}
 	for _, condition := range from.filters {
-		for _, conjunct := range b.conjuncts(condition) {
-			sides := b.split(conjunct, "=")
+		for _, conjunct := range conjuncts(b.text, condition) {
+			sides := split(b.text, conjunct, "=")
 			if len(sides) != 2 {
 				continue
 			}
@@ -118,19 +118,19 @@ func (b *body) equalColumns(in *block, from *source, t *survey.Table) map[string
 // columnAt returns the column of a source that an expression is, and the family as which it is
 // compared. The column is "" if the expression may be anything else.
 func (b *body) columnAt(e span, in *block, from *source, t *survey.Table) (column string, compared family) {
-	e = b.unwrap(e)
-	asText := b.at(e.to-1).Is("::") && b.at(e.to).Is("text")
+	e = unwrap(b.text, e)
+	asText := b.text.At(e.to-1).Is("::") && b.text.At(e.to).Is("text")
 	if asText {
-		e = b.unwrap(span{e.from, e.to - 2})
+		e = unwrap(b.text, span{e.from, e.to - 2})
 	}
-	first := b.name(e.from)
+	first := nameAt(b.text, e.from)
 	switch {
-	case b.variables[first], b.isKeyword(e.from, valueKeywords...):
+	case b.variables[first], b.text.Has(e.from, valueKeywords...):
 		return "", noFamily
 	case e.from == e.to && !in.merges:
 		column = first
-	case e.to == e.from+2 && b.at(e.from+1).Is(".") && first == from.alias:
-		column = b.name(e.to)
+	case e.to == e.from+2 && b.text.At(e.from+1).Is(".") && first == from.alias:
+		column = nameAt(b.text, e.to)
 	}
 	compared = columnFamily(t, column)
 	if asText && compared != noFamily {
@@ -142,17 +142,17 @@ func (b *body) columnAt(e span, in *block, from *source, t *survey.Table) (colum
 // originOf reads an operand, its casts, and then the members that -> and ->> take from it.
 func (b *body) originOf(e span) origin {
 	o, i := b.operand(e.from)
-	for i <= e.to && b.at(i).Is("::") {
+	for i <= e.to && b.text.At(i).Is("::") {
 		var to family
-		to, i = b.typeAt(i + 1)
+		to, i = typeAt(b.text, i+1)
 		o = o.as(to)
 	}
-	for i <= e.to && o.family == jsonFamily && isAny(b.at(i), []string{"->", "->>"}) && b.at(i+1).Kind == sqltext.String {
-		o.path = append(slices.Clip(o.path), b.at(i+1).Text)
-		if b.at(i).Is("->>") {
+	for i <= e.to && o.family == jsonFamily && b.text.At(i).IsAny("->", "->>") && b.text.At(i+1).Kind == sqltext.String {
+		o.path = append(slices.Clip(o.path), b.text.At(i+1).Text)
+		if b.text.At(i).Is("->>") {
 			o.family = textFamily
 		}
-		i = b.afterString(i + 1)
+		i = afterString(b.text, i+1)
 	}
 	if i != e.to+1 {
 		return origin{}
@@ -161,50 +161,50 @@ func (b *body) originOf(e span) origin {
 }
 
 // afterString returns the position behind a string and its cast to text.
-func (s text) afterString(i int) int {
-	if s.at(i+1).Is("::") && s.at(i+2).Is("text") {
+func afterString(s sqltext.Tokens, i int) int {
+	if s.At(i+1).Is("::") && s.At(i+2).Is("text") {
 		return i + 3
 	}
 	return i + 1
 }
 
 // typeAt returns the family of the type at a position, and the position behind it.
-func (s text) typeAt(i int) (_ family, next int) {
+func typeAt(s sqltext.Tokens, i int) (_ family, next int) {
 	switch {
-	case s.at(i).Is("character") && s.at(i+1).Is("varying"):
+	case s.At(i).Is("character") && s.At(i+1).Is("varying"):
 		return textFamily, i + 2
-	case s.at(i).Kind != sqltext.Word:
+	case s.At(i).Kind != sqltext.Word:
 		return noFamily, i + 1
 	}
-	return families[s.name(i)], i + 1
+	return families[nameAt(s, i)], i + 1
 }
 
 // operand returns the origin of the operand at a position, and the position behind it.
 func (b *body) operand(i int) (_ origin, next int) {
-	if b.at(i).Is("(") {
-		end := b.closing(i)
-		if b.at(i + 1).Is("select") {
+	if b.text.At(i).Is("(") {
+		end := b.text.Closing(i)
+		if b.text.At(i + 1).Is("select") {
 			return b.selected(span{i + 2, end - 1}), end + 1
 		}
 		return b.originOf(span{i + 1, end - 1}), end + 1
 	}
-	if b.at(i).Kind == sqltext.Param {
-		return b.values[b.at(i).Raw], i + 1
+	if b.text.At(i).Kind == sqltext.Param {
+		return b.values[b.text.At(i).Raw], i + 1
 	}
 	qualifier := ""
-	if b.name(i) != "" && b.at(i+1).Is(".") {
-		qualifier = b.name(i)
+	if nameAt(b.text, i) != "" && b.text.At(i+1).Is(".") {
+		qualifier = nameAt(b.text, i)
 		i += 2
 	}
-	if b.name(i) != "" && b.at(i+1).Is("(") {
-		return b.result(qualifier, i), b.closing(i+1) + 1
+	if nameAt(b.text, i) != "" && b.text.At(i+1).Is("(") {
+		return b.result(qualifier, i), b.text.Closing(i+1) + 1
 	}
 	return b.named(qualifier, i), i + 1
 }
 
 // selected returns the origin of a select list that has one expression, and no FROM after it.
 func (b *body) selected(e span) origin {
-	if b.at(e.to - 1).Is("as") {
+	if b.text.At(e.to - 1).Is("as") {
 		e.to -= 2
 	}
 	return b.originOf(e)
@@ -212,8 +212,8 @@ func (b *body) selected(e span) origin {
 
 // named returns the origin of the name at a position, unless a source around it may have the name.
 func (b *body) named(qualifier string, at int) origin {
-	name := b.name(at)
-	if b.isKeyword(at, valueKeywords...) || qualifier != "" && (qualifier != b.qualifier || b.variables[qualifier]) {
+	name := nameAt(b.text, at)
+	if b.text.Has(at, valueKeywords...) || qualifier != "" && (qualifier != b.qualifier || b.variables[qualifier]) {
 		return origin{}
 	}
 	hasColumn := func(t *survey.Table) bool {
@@ -239,15 +239,17 @@ const maxResultDepth = 4
 
 // result returns the origin of the result of the call whose name is at a position.
 func (b *body) result(schema string, at int) origin {
-	name, arguments := b.name(at), b.arguments(at+1)
-	isString := func(e span) bool { return b.at(e.from).Kind == sqltext.String && b.afterString(e.from) == e.to+1 }
+	name, arguments := nameAt(b.text, at), argumentsAt(b.text, at+1)
+	isString := func(e span) bool {
+		return b.text.At(e.from).Kind == sqltext.String && afterString(b.text, e.from) == e.to+1
+	}
 	found := b.tracer.candidates(schema, name, len(arguments))
 	builtin := len(found) == 0 && (schema == "" || schema == "pg_catalog")
 	switch {
 	case builtin && name == "nullif" && len(arguments) == 2 && isString(arguments[1]):
 		return b.originOf(arguments[0])
 	case builtin && name == "current_setting" && len(arguments) > 0 && isString(arguments[0]):
-		return b.tracer.setting(b.at(arguments[0].from).Text)
+		return b.tracer.setting(b.text.At(arguments[0].from).Text)
 	case len(found) != 1, found[0].Set, schema == "" && slices.Contains(b.tracer.pl.db.Builtins, name):
 		return origin{}
 	}
@@ -265,13 +267,13 @@ func (b *body) result(schema string, at int) origin {
 // returned returns the origin of the result of a function whose body is one expression.
 func (b *body) returned() origin {
 	e := span{0, len(b.text) - 1}
-	for isAny(b.at(e.from), []string{"begin", "atomic"}) {
+	for b.text.At(e.from).IsAny("begin", "atomic") {
 		e.from++
 	}
-	for isAny(b.at(e.to), []string{";", "end"}) {
+	for b.text.At(e.to).IsAny(";", "end") {
 		e.to--
 	}
-	if !isAny(b.at(e.from), []string{"select", "return"}) {
+	if !b.text.At(e.from).IsAny("select", "return") {
 		return origin{}
 	}
 	return b.selected(span{e.from + 1, e.to})
@@ -311,18 +313,18 @@ func (b *body) bind(f *survey.Function, arguments []span) map[string]origin {
 	given := map[int]origin{}
 	for i, e := range arguments {
 		switch {
-		case b.at(e.from + 1).Is("=>"):
-			given[slices.Index(f.Args, b.name(e.from))] = b.originOf(span{e.from + 2, e.to})
-		case b.at(e.from + 1).Is(":"):
-			given[slices.Index(f.Args, b.name(e.from))] = b.originOf(span{e.from + 3, e.to})
-		case strings.HasPrefix(b.at(e.from+1).Raw, "=>"): // The lexer has joined it with an operator.
+		case b.text.At(e.from + 1).Is("=>"):
+			given[slices.Index(f.Args, nameAt(b.text, e.from))] = b.originOf(span{e.from + 2, e.to})
+		case b.text.At(e.from + 1).Is(":"):
+			given[slices.Index(f.Args, nameAt(b.text, e.from))] = b.originOf(span{e.from + 3, e.to})
+		case strings.HasPrefix(b.text.At(e.from+1).Raw, "=>"): // The lexer has joined it with an operator.
 			return nil
 		default:
 			given[i] = b.originOf(e)
 		}
 	}
 	defaults := &body{text: lexSQL(f.Defaults), tracer: b.tracer, depth: b.depth + 1}
-	for n, e := range defaults.split(span{0, len(defaults.text) - 1}, ",") {
+	for n, e := range split(defaults.text, span{0, len(defaults.text) - 1}, ",") {
 		i := len(f.Args) - f.Optional + n
 		if _, found := given[i]; !found && b.depth < maxResultDepth {
 			given[i] = defaults.originOf(e)

@@ -1,7 +1,6 @@
 package rlsplan
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
@@ -19,27 +18,23 @@ var (
 	noticeLevels = strings.Fields("debug log info notice warning")
 )
 
-func lexSQL(sql string) text {
-	tokens, _ := sqltext.Lex(sql, sqltext.PostgreSQL) // reach reports an error
-	return text(tokens.WithoutComments())
-}
-
-func isAny(t sqltext.Token, words []string) bool { return slices.ContainsFunc(words, t.Is) }
+// lexSQL returns the tokens of some SQL as far as they can be read. A [reach] reports the error.
+func lexSQL(sql string) sqltext.Tokens { return sqltext.Significant(sql, sqltext.PostgreSQL) }
 
 // unavoidableRaiser names a function that always raises an error, and without whose call a policy
 // cannot admit a row. It returns "" if it knows of none.
 func unavoidableRaiser(db *survey.Database, policy string) string {
 	s := lexSQL(policy)
-	if slices.ContainsFunc(s, func(t sqltext.Token) bool { return isAny(t, branchWords) }) {
+	if s.Mentions(branchWords...) {
 		return ""
 	}
 	for i := range s {
-		if !s.at(i-1).Is(".") || !s.at(i+1).Is("(") { // policies name the schema of all but built-in functions
+		if !s.At(i-1).Is(".") || !s.At(i+1).Is("(") { // policies name the schema of all but built-in functions
 			continue
 		}
 		overloads, raising := 0, 0
 		for _, f := range db.Functions {
-			if f.Schema != s.name(i-2) || f.Name != s.name(i) {
+			if f.Schema != nameAt(s, i-2) || f.Name != nameAt(s, i) {
 				continue
 			}
 			overloads++
@@ -48,7 +43,7 @@ func unavoidableRaiser(db *survey.Database, policy string) string {
 			}
 		}
 		if raising > 0 && raising == overloads {
-			return s.name(i-2) + "." + s.name(i)
+			return nameAt(s, i-2) + "." + nameAt(s, i)
 		}
 	}
 	return ""
@@ -58,16 +53,16 @@ func unavoidableRaiser(db *survey.Database, policy string) string {
 func alwaysRaises(body string) bool {
 	s := lexSQL(body)
 	for i, t := range s {
-		if t.Is("exception") && s.at(i+1).Is("when") {
+		if t.Is("exception") && s.At(i+1).Is("when") {
 			return false
 		}
 	}
 	for i, t := range s {
-		if isAny(t, controlWords) {
+		if t.IsAny(controlWords...) {
 			return false
 		}
-		startsStatement := s.at(i-1).Is(";") || s.at(i-1).Is("begin")
-		if t.Is("raise") && startsStatement && !isAny(s.at(i+1), noticeLevels) {
+		startsStatement := s.At(i-1).Is(";") || s.At(i-1).Is("begin")
+		if t.Is("raise") && startsStatement && !s.At(i+1).IsAny(noticeLevels...) {
 			return true
 		}
 	}

@@ -37,7 +37,7 @@ type reach struct {
 
 // reached is a text that has been followed.
 type reached struct {
-	text
+	text     sqltext.Tokens
 	function *survey.Function // of which it is the body, or nil
 	path     []string         // the schemas in which its names are looked up
 }
@@ -109,10 +109,7 @@ func (r *reach) allPolicies(t *survey.Table) {
 }
 
 // passesRow reports whether a policy uses a whole row, which PostgreSQL writes as table.*.
-func passesRow(policy string) bool {
-	tokens, _ := sqltext.Lex(policy, sqltext.PostgreSQL) // follow reports an error
-	return slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("*") })
-}
+func passesRow(policy string) bool { return lexSQL(policy).Mentions("*") }
 
 func decidesReads(p survey.Policy) bool {
 	return p.Using != "" && (p.Command == "SELECT" || p.Command == "ALL")
@@ -170,19 +167,9 @@ var (
 	beforeWritten  = strings.Fields("into update using truncate")
 )
 
-// text is the tokens of some SQL, without comments.
-type text []sqltext.Token
-
-func (s text) at(i int) sqltext.Token {
-	if i < 0 || i >= len(s) {
-		return sqltext.Token{}
-	}
-	return s[i]
-}
-
-// name returns the identifier at a position, or "".
-func (s text) name(i int) string {
-	switch t := s.at(i); t.Kind {
+// nameAt returns the identifier at a position, or "".
+func nameAt(s sqltext.Tokens, i int) string {
+	switch t := s.At(i); t.Kind {
 	case sqltext.Word:
 		return strings.ToLower(t.Text)
 	case sqltext.QuotedName:
@@ -201,7 +188,7 @@ func (r *reach) follow(sql string, in scope) {
 	if err != nil {
 		r.dynamic = cmp.Or(r.dynamic, "unreadable SQL"+where)
 	}
-	s := text(slices.DeleteFunc(tokens, func(t sqltext.Token) bool { return t.Kind == sqltext.Comment }))
+	s := tokens.WithoutComments()
 	r.texts = append(r.texts, reached{text: s, function: in.function, path: r.schemas(in)})
 	if changesPath.MatchString(sql) {
 		r.distrustPath()
@@ -210,16 +197,16 @@ func (r *reach) follow(sql string, in scope) {
 		if t.Kind == sqltext.String && slices.Contains(clockStrings, strings.ToLower(t.Text)) && in.function != nil {
 			r.clock = cmp.Or(r.clock, t.Raw+where)
 		}
-		name := s.name(i)
+		name := nameAt(s, i)
 		if name == "" {
 			continue
 		}
 		r.words[name] = true
 		schema, start := "", i
-		if s.at(i - 1).Is(".") {
-			schema, start = s.name(i-2), i-2
+		if s.At(i - 1).Is(".") {
+			schema, start = nameAt(s, i-2), i-2
 		}
-		called := s.at(i + 1).Is("(")
+		called := s.At(i + 1).Is("(")
 		switch {
 		case called && slices.Contains(clockFunctions, name):
 			r.clock = cmp.Or(r.clock, name+"()"+where)
@@ -232,24 +219,24 @@ func (r *reach) follow(sql string, in scope) {
 		case called && name == "current_setting":
 			r.noteSetting(s, i+2, in)
 		}
-		written := r.writes && slices.ContainsFunc(beforeWritten, s.at(start-1).Is)
+		written := r.writes && s.At(start-1).IsAny(beforeWritten...)
 		if called && !written { // a written table may be followed by its columns
 			r.call(schema, name, in)
-		} else if !s.at(i+1).Is(".") && (written || slices.ContainsFunc(beforeTable, s.at(start-1).Is)) {
+		} else if !s.At(i+1).Is(".") && (written || s.At(start-1).IsAny(beforeTable...)) {
 			for _, table := range r.find(schema, name, in) {
-				r.whole[table] = r.whole[table] || s.readsWholeRow(i, table)
+				r.whole[table] = r.whole[table] || readsWholeRow(s, i, table)
 				r.table(table, in)
 			}
 		}
 	}
 }
 
-func (r *reach) noteSetting(s text, argument int, in scope) {
-	read := settingRead{bare: !s.at(argument - 4).Is("nullif")}
+func (r *reach) noteSetting(s sqltext.Tokens, argument int, in scope) {
+	read := settingRead{bare: !s.At(argument - 4).Is("nullif")}
 	if in.function != nil {
 		read.schema = in.function.Schema
 	}
-	read.name = s.settingName(argument)
+	read.name = settingName(s, argument)
 	r.settings = append(r.settings, read)
 }
 
@@ -272,28 +259,28 @@ func (r *reach) find(schema, name string, in scope) (found []*survey.Table) {
 
 // readsWholeRow reports whether a text may read columns of the table at a position without naming
 // them: by *, by a natural join, under other names, or by passing the row to a function.
-func (s text) readsWholeRow(at int, t *survey.Table) bool {
+func readsWholeRow(s sqltext.Tokens, at int, t *survey.Table) bool {
 	declared := at + 1
-	if s.at(declared).Is("as") {
+	if s.At(declared).Is("as") {
 		declared++
 	}
-	alias := s.name(declared)
-	if alias == "" || s.at(declared).Kind == sqltext.Word && slices.Contains(afterTable, alias) {
+	alias := nameAt(s, declared)
+	if alias == "" || s.At(declared).Kind == sqltext.Word && slices.Contains(afterTable, alias) {
 		alias, declared = t.Table, at
 	}
-	if s.at(declared + 1).Is("(") {
+	if s.At(declared + 1).Is("(") {
 		return true
 	}
 	for i, token := range s {
 		switch {
-		case token.Is("natural"), token.Is("table"), token.Is("*") && !s.at(i-2).Is("count"):
+		case token.Is("natural"), token.Is("table"), token.Is("*") && !s.At(i-2).Is("count"):
 			return true
-		case s.name(i) != alias || i == declared || i == at:
-		case s.at(i + 1).Is("."):
-			if _, isColumn := t.Columns[s.name(i+2)]; !isColumn {
+		case nameAt(s, i) != alias || i == declared || i == at:
+		case s.At(i + 1).Is("."):
+			if _, isColumn := t.Columns[nameAt(s, i+2)]; !isColumn {
 				return true
 			}
-		case !s.declares(i):
+		case !declares(s, i):
 			return true
 		}
 	}
@@ -301,13 +288,13 @@ func (s text) readsWholeRow(at int, t *survey.Table) bool {
 }
 
 // declares reports whether the name at a position is a table after FROM or JOIN, or its alias.
-func (s text) declares(i int) bool {
+func declares(s sqltext.Tokens, i int) bool {
 	for range 5 { // schema . table AS alias
 		i--
-		if t := s.at(i); t.Is("from") || t.Is("join") {
-			return !s.at(i - 1).Is("distinct")
+		if t := s.At(i); t.Is("from") || t.Is("join") {
+			return !s.At(i - 1).Is("distinct")
 		}
-		if s.name(i) == "" && !s.at(i).Is(".") || slices.ContainsFunc(afterTable, s.at(i).Is) {
+		if nameAt(s, i) == "" && !s.At(i).Is(".") || s.At(i).IsAny(afterTable...) {
 			break
 		}
 	}

@@ -51,7 +51,7 @@ func UnmappedSettings(db *survey.Database, tables []*survey.Table, config sqlrol
 func (r *reach) sets(setting string) bool {
 	for _, s := range r.texts {
 		for i := range s.text {
-			if s.name(i) == "set_config" && s.settingName(i+2) == setting {
+			if nameAt(s.text, i) == "set_config" && settingName(s.text, i+2) == setting {
 				return true
 			}
 		}

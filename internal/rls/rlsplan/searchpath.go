@@ -55,10 +55,10 @@ func (pl *planner) offPath(in reached) *survey.Function {
 	}
 	s := in.text
 	for i := range s {
-		name := s.name(i)
+		name := nameAt(s, i)
 		// After these words, a name before a parenthesis is a table or an alias.
-		isCall := name != "" && s.at(i+1).Is("(") && !isAny(s.at(i-1), []string{".", "into", "as", "with"})
-		if !isCall || isAny(s[i], callLikeKeywords) || slices.Contains(pl.db.Builtins, name) {
+		isCall := name != "" && s.At(i+1).Is("(") && !s.At(i-1).IsAny(".", "into", "as", "with")
+		if !isCall || s[i].IsAny(callLikeKeywords...) || slices.Contains(pl.db.Builtins, name) {
 			continue
 		}
 		var elsewhere *survey.Function

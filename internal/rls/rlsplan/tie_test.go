@@ -118,6 +118,7 @@ func TestTiesInFunctions(t *testing.T) {
 		"SELECT 1 FROM members WHERE team = wanted":                                                     toRow,
 		"SELECT 1 FROM members WHERE team = f.wanted ORDER BY 1 LIMIT 1":                                toRow,
 		"SELECT 1 FROM members WHERE who = $2 GROUP BY team HAVING true OR false":                       toActor,
+		"SELECT 1 case, 2 FROM members WHERE who = person":                                              toActor,
 		"SELECT 1 FROM members WHERE team BETWEEN 1 AND 2 AND who = person":                             toActor,
 		"SELECT 1 FROM members WHERE who = person UNION SELECT 1 FROM members WHERE team = $1":          toRow + " " + toActor,
 		"SELECT 1 FROM teams t LEFT JOIN members m ON m.who = person AND m.team = t.id":                 toActor,
@@ -134,6 +135,8 @@ func TestTiesInFunctions(t *testing.T) {
 
 		// The condition does not limit the rows that count.
 		"SELECT 1 FROM members WHERE who = person AND true OR true":                                       untied,
+		"SELECT 1 case FROM members WHERE who = person":                                                   untied,
+		"SELECT (SELECT 1 case), 2 FROM members":                                                          untied,
 		"SELECT 1 FROM members WHERE true BETWEEN false AND who = person":                                 untied,
 		"SELECT 1 FROM members WHERE CASE WHEN true AND who = person AND true THEN true END":              untied,
 		"SELECT 1 FROM members m LEFT JOIN teams t ON m.who = person":                                     untied,

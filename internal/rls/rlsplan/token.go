@@ -142,26 +142,26 @@ func (ts *tokenScan) scan(in reached) carried {
 }
 
 // source returns what the call or the variable at a position carries, and its extent.
-func (ts *tokenScan) source(s text, i int, variables map[string]bool) (carried, span) {
-	name, e := s.name(i), span{i, i}
+func (ts *tokenScan) source(s sqltext.Tokens, i int, variables map[string]bool) (carried, span) {
+	name, e := nameAt(s, i), span{i, i}
 	schema := ""
-	if s.at(i - 1).Is(".") {
-		schema, e.from = s.name(i-2), i-2
+	if s.At(i - 1).Is(".") {
+		schema, e.from = nameAt(s, i-2), i-2
 	}
 	switch {
 	case name == "":
 		return nothing, e
-	case !s.at(i + 1).Is("("):
-		if variables[name] && !s.isAssigned(i) {
+	case !s.At(i + 1).Is("("):
+		if variables[name] && !isAssigned(s, i) {
 			return wholeToken, e
 		}
 		return nothing, e
 	}
-	e.to = s.closing(i + 1)
+	e.to = s.Closing(i + 1)
 	if name != "current_setting" {
 		return ts.result(schema, name), e
 	}
-	setting := s.settingName(i + 2)
+	setting := settingName(s, i+2)
 	if setting == "" {
 		for _, source := range ts.config.Settings {
 			ts.noteSource(source)
@@ -196,24 +196,24 @@ func (ts *tokenScan) noteSource(source any) {
 // follow notes how a text uses a value. It returns the value if the text returns it.
 func (ts *tokenScan) follow(in reached, value carried, e span, variables map[string]bool) carried {
 	s := in.text
-	e = s.widen(e)
+	e = widen(s, e)
 	switch {
-	case in.function != nil && s.isReturned(e):
+	case in.function != nil && isReturned(s, e):
 		return value
 	case value == roleClaim:
 		ts.testsRole = true
-		if !s.isComparedWithAll(e, func(name string) bool { return decidesRole(ts.config, name) }) {
+		if !isComparedWithAll(s, e, func(name string) bool { return decidesRole(ts.config, name) }) {
 			ts.read["role"] = true
 		}
 		return nothing
-	case s.at(e.to + 1).Is("is"), s.isComparedWithAll(e, func(text string) bool { return text == "" }):
-		if !s.at(e.to+2).Is("distinct") && !s.at(e.to+3).Is("distinct") {
+	case s.At(e.to + 1).Is("is"), isComparedWithAll(s, e, func(text string) bool { return text == "" }):
+		if !s.At(e.to+2).Is("distinct") && !s.At(e.to+3).Is("distinct") {
 			return nothing
 		}
 	}
-	key, end := s.memberAfter(e)
-	switch variable := s.assignedTo(e); {
-	case key == "role" && s.at(e.to+1).Is("->>"):
+	key, end := memberAfter(s, e)
+	switch variable := assignedTo(s, e); {
+	case key == "role" && s.At(e.to+1).Is("->>"):
 		return ts.follow(in, roleClaim, span{e.from, end}, variables)
 	case key != "":
 		ts.read[key] = true

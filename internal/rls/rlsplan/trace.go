@@ -164,19 +164,19 @@ func (tr *tracer) follow(sql string, in frame) {
 		}
 	}
 	for i := range b.text {
-		name, qualified := b.name(i), b.at(i-1).Is(".")
+		name, qualified := nameAt(b.text, i), b.text.At(i-1).Is(".")
 		switch {
 		case name == "":
-		case b.isKeyword(i, doubtfulWords...), slices.Contains(doubtfulFunctions, name):
+		case b.text.Has(i, doubtfulWords...), slices.Contains(doubtfulFunctions, name):
 			tr.doubtful = true
-		case b.isKeyword(i, "collate"):
+		case b.text.Has(i, "collate"):
 			tr.collated = true
-		case b.at(i + 1).Is("("):
+		case b.text.At(i + 1).Is("("):
 			schema := ""
 			if qualified {
-				schema = b.name(i - 2)
+				schema = nameAt(b.text, i-2)
 			}
-			arguments := b.arguments(i + 1)
+			arguments := argumentsAt(b.text, i+1)
 			for _, f := range tr.candidates(schema, name, len(arguments)) {
 				tr.call(f, b.bind(f, arguments), in)
 			}
@@ -311,7 +311,7 @@ func (tr *tracer) call(f *survey.Function, arguments map[string]origin, in frame
 
 // body is a text with its structure.
 type body struct {
-	text
+	text sqltext.Tokens
 	frame
 	tracer *tracer
 	blocks []*block
@@ -327,11 +327,11 @@ func (tr *tracer) parse(sql string, in frame) (_ *body, ok bool) {
 		return nil, false
 	}
 	b := &body{frame: in, tracer: tr}
-	b.text = text(tokens.WithoutComments())
+	b.text = tokens.WithoutComments()
 	if in.function != nil && in.function.Language == "plpgsql" {
 		b.bindVariables()
 	}
-	if b.blocks, ok = b.selectBlocks(); !ok {
+	if b.blocks, ok = selectBlocks(b.text); !ok {
 		return nil, false
 	}
 	for _, block := range b.blocks {
@@ -351,7 +351,7 @@ func (b *body) resolve(from *source) bool {
 		return true
 	}
 	from.tables = b.tracer.names.find(from.schema, from.name, b.scope)
-	if from.schema == "" && b.definesQuery(from.name) {
+	if from.schema == "" && definesQuery(b.text, from.name) {
 		from.opaque = true
 		return true
 	}

@@ -25,22 +25,22 @@ var (
 	bindingWords = strings.Fields("alias cursor diagnostics")
 )
 
-func (s text) beginsStatement(i int) bool { return isAny(s.at(i-1), beforeStatement) }
+func beginsStatement(s sqltext.Tokens, i int) bool { return s.At(i - 1).IsAny(beforeStatement...) }
 
-// variable returns the name or the $1 at a position, or "".
-func (s text) variable(i int) string {
-	if s.at(i).Kind == sqltext.Param {
-		return s.at(i).Raw
+// variableAt returns the name or the $1 at a position, or "".
+func variableAt(s sqltext.Tokens, i int) string {
+	if s.At(i).Kind == sqltext.Param {
+		return s.At(i).Raw
 	}
-	return s.name(i)
+	return nameAt(s, i)
 }
 
-// targets reads a list of variables that are set, and returns the position behind it. Each part of
-// a qualified name counts.
-func (s text) targets(i int) (all []assignment, next int) {
-	for ; s.variable(i) != ""; i += 2 {
-		all = append(all, assignment{s.variable(i), noExpression})
-		if !s.at(i+1).Is(",") && !s.at(i+1).Is(".") {
+// targetsAt reads a list of variables that are set, and returns the position behind it. Each part
+// of a qualified name counts.
+func targetsAt(s sqltext.Tokens, i int) (all []assignment, next int) {
+	for ; variableAt(s, i) != ""; i += 2 {
+		all = append(all, assignment{variableAt(s, i), noExpression})
+		if !s.At(i+1).Is(",") && !s.At(i+1).Is(".") {
 			return all, i + 1
 		}
 	}
@@ -48,71 +48,71 @@ func (s text) targets(i int) (all []assignment, next int) {
 }
 
 // withoutInto removes each INTO clause, as PL/pgSQL does before it runs a statement.
-func (s text) withoutInto() (rest text, set []assignment) {
+func withoutInto(s sqltext.Tokens) (rest sqltext.Tokens, set []assignment) {
 	for i := 0; i < len(s); {
-		if !s.isKeyword(i, "into") {
+		if !s.Has(i, "into") {
 			rest = append(rest, s[i])
 			i++
 			continue
 		}
 		i++
-		if s.at(i).Is("strict") {
+		if s.At(i).Is("strict") {
 			i++
 		}
 		var targets []assignment
-		targets, i = s.targets(i)
+		targets, i = targetsAt(s, i)
 		set = append(set, targets...)
 	}
 	return rest, set
 }
 
 // assignedAt returns the expression after the :=, = or DEFAULT at a position.
-func (s text) assignedAt(i int) (value span, found bool) {
+func assignedAt(s sqltext.Tokens, i int) (value span, found bool) {
 	switch {
-	case s.at(i).Is(":"):
+	case s.At(i).Is(":"):
 		i += 2
-	case strings.HasPrefix(s.at(i).Raw, "="), s.at(i).Is("default"):
+	case strings.HasPrefix(s.At(i).Raw, "="), s.At(i).Is("default"):
 		i++
 	default:
 		return noExpression, false
 	}
-	if !s.at(i-1).Is("=") && !s.at(i-1).Is("default") { // The lexer has joined = with an operator.
+	if !s.At(i-1).Is("=") && !s.At(i-1).Is("default") { // The lexer has joined = with an operator.
 		return noExpression, true
 	}
-	return span{i, s.find(span{i, len(s) - 1}, func(i int) bool { return s[i].Is(";") }) - 1}, true
+	return span{i, findAny(s, span{i, len(s) - 1}, ";") - 1}, true
 }
 
-// assignments returns the declared variables with their families, and all places that set any.
-func (s text) assignments() (declared map[string]family, set []assignment) {
+// assignmentsIn returns the declared variables with their families, and all places that set any.
+func assignmentsIn(s sqltext.Tokens) (declared map[string]family, set []assignment) {
 	declared = map[string]family{}
 	declaring := false
 	for i := range s {
-		name := s.variable(i)
+		name := variableAt(s, i)
 		switch {
-		case s.isKeyword(i, "declare", "begin"):
+		case s.Has(i, "declare", "begin"):
 			declaring = s[i].Is("declare")
 		case name == "":
-		case declaring && isAny(s.at(i-1), []string{";", "declare"}):
+		case declaring && s.At(i-1).IsAny(";", "declare"):
 			start := i + 1
-			if s.at(start).Is("constant") {
+			if s.At(start).Is("constant") {
 				start++
 			}
-			f, end := s.typeAt(start)
-			value, initialized := s.assignedAt(end)
-			if _, repeated := declared[name]; repeated || !initialized && !s.at(end).Is(";") {
+			f, end := typeAt(s, start)
+			value, initialized := assignedAt(s, end)
+			if _, repeated := declared[name]; repeated || !initialized && !s.At(end).Is(";") {
 				f = noFamily
 			}
 			declared[name] = f
 			if initialized {
 				set = append(set, assignment{name, value})
 			}
-		case !s.beginsStatement(i):
-		case s.isKeyword(i, "for", "foreach"):
-			targets, _ := s.targets(i + 1)
+		case !beginsStatement(s, i):
+		case s.Has(i, "for", "foreach"):
+			targets, _ := targetsAt(s, i+1)
 			set = append(set, targets...)
 		default:
-			targets, end := s.targets(i)
-			value, assigns := s.assignedAt(end)
+			targets, end := targetsAt(s, i)
+			value, assigns := assignedAt(s, end)
 			if assigns && len(targets) == 1 {
 				targets[0].value = value
 			}
@@ -127,8 +127,8 @@ func (s text) assignments() (declared map[string]family, set []assignment) {
 // bindVariables removes the INTO clauses of a function's body, and notes its variables.
 func (b *body) bindVariables() {
 	var selected []assignment
-	b.text, selected = b.withoutInto()
-	declared, set := b.assignments()
+	b.text, selected = withoutInto(b.text)
+	declared, set := assignmentsIn(b.text)
 	set = append(set, selected...)
 	places := map[string]int{}
 	b.variables = map[string]bool{}
@@ -140,7 +140,7 @@ func (b *body) bindVariables() {
 	}
 	arguments := b.values
 	b.values = map[string]origin{}
-	if slices.ContainsFunc(b.text, func(t sqltext.Token) bool { return isAny(t, bindingWords) }) {
+	if b.text.Mentions(bindingWords...) {
 		return
 	}
 	for i, name := range b.function.Args {
