@@ -197,10 +197,8 @@ func Decode(c *Call, in any) error {
 	if len(input) == 0 {
 		input = []byte("{}")
 	}
-	d := json.NewDecoder(bytes.NewReader(exact.Names(input, in)))
-	d.DisallowUnknownFields()
-	if err := d.Decode(in); err != nil {
-		return &Refusal{Code: wire.CodeInputInvalid, Message: fmt.Sprintf("the input of %s: %v", c.Name, exact.Explain(err, "it"))}
+	if err := exact.UnmarshalStrict(input, in, "it"); err != nil {
+		return &Refusal{Code: wire.CodeInputInvalid, Message: fmt.Sprintf("the input of %s: %v", c.Name, err)}
 	}
 	return nil
 }

@@ -111,7 +111,7 @@ type Limits struct {
 func Decode(data []byte, limits Limits) (Command, error) {
 	var c Command
 	var wrong *json.UnmarshalTypeError
-	if err := json.Unmarshal(exact.Names(data, &c), &c); errors.As(err, &wrong) && c.Type != "" {
+	if err := exact.Unmarshal(data, &c); errors.As(err, &wrong) && c.Type != "" {
 		return c.Named(), Errorf(CodeDataInvalid, "%s must be %s", wrong.Field, exact.Expected(wrong.Type))
 	} else if err != nil {
 		return Command{}, Errorf(CodeProtocolVersion, "the message is not a JSON object of the protocol")

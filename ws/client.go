@@ -3,7 +3,6 @@ package ws
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -203,7 +202,7 @@ func (h handler) Closed(_ *hub.Conn, reason Reason) {
 // handle answers one message of the client.
 func (c *Client) handle(data []byte) {
 	var req request
-	err := json.Unmarshal(exact.Names(data, &req), &req)
+	err := exact.Unmarshal(data, &req)
 	if c.pending != nil {
 		c.firstFrame(req)
 		return

@@ -2,6 +2,7 @@ package exact_test
 
 import (
 	"encoding/json"
+	"reflect"
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/base/exact"
@@ -18,43 +19,44 @@ type message struct {
 	} `json:"list"`
 }
 
-func TestNamesThatDifferInCaseAreUnknown(t *testing.T) {
+func TestNamesThatDifferInCaseAreIgnored(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{
-		`{"type":"a","data":{"DATA":1}}`:                  `{"type":"a","data":{"DATA":1}}`,
-		`{"type":"a","DATA":1}`:                           `{"type":"a","DATA ":1}`,
-		`{"data":1,"Data":2}`:                             `{"data":1,"Data ":2}`,
-		` { "Type" : "{\"" , "x" : [ { "TYPE" : 1 } ] } `: ` { "Type " : "{\"" , "x" : [ { "TYPE" : 1 } ] } `,
-		`{"with":{"SID":"a","sid":"b"},"ſ":1}`:            `{"with":{"SID ":"a","sid":"b"},"ſ":1}`,
-		`{"with":{"ſid":"a"}}`:                            `{"with":{"ſid ":"a"}}`,
-		`{"list":[{"key":1},{"Key":2,"Key":3}]}`:          `{"list":[{"key":1},{"Key ":2,"Key ":3}]}`,
-		`{"d\u0061ta":1,"\u0044ata":2}`:                   `{"d\u0061ta":1,"\u0044ata ":2}`,
-		`{"list":null,"with":[],"Type":3}`:                `{"list":null,"with":[],"Type ":3}`,
-		`[{"Type":1}]`:                                    `[{"Type":1}]`,
-		`{"Type"`:                                         `{"Type "`,
+	for text, same := range map[string]string{
+		`{"type":"a","data":{"DATA":1}}`:         `{"type":"a","data":{"DATA":1}}`,
+		`{"type":"a","DATA":1}`:                  `{"type":"a"}`,
+		`{"data":1,"Data":2}`:                    `{"data":1}`,
+		`{"with":{"sid":"b","SID":"a"}}`:         `{"with":{"sid":"b"}}`,
+		`{"with":{"ſid":"a"}}`:                   `{"with":{}}`,
+		`{"list":[{"key":1},{"Key":2,"Key":3}]}`: `{"list":[{"key":1},{}]}`,
+		`{"d\u0061ta":1,"\u0044ata":2}`:          `{"data":1}`,
+		`{"list":null,"Type":3}`:                 `{}`,
 	} {
-		if got := string(exact.Names([]byte(text), &message{})); got != want {
-			t.Errorf("%s\n got %s\nwant %s", text, got, want)
+		var got, want message
+		if err := json.Unmarshal([]byte(same), &want); err != nil {
+			t.Fatal(err)
+		}
+		if err := exact.Unmarshal([]byte(text), &got); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("Unmarshal(%s) = %+v, %v, want %+v", text, got, err, want)
 		}
 	}
 }
 
-func FuzzNames(f *testing.F) {
-	for _, seed := range []string{`{"Type":1}`, `{"list":[{"KEY":1},2],"with":{"a":"\"}"}}`, `{"a"`, `}`, `{"data":]`, `{"type":{}`, `{:,}`, `[[{"`, `"\`} {
-		f.Add([]byte(seed))
+func TestStrictErrorsNameTheMember(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		`{"kind":"a"}`:           `json: unknown field "kind"`,
+		`{"Type":"a"}`:           `json: unknown field "Type": names are case-sensitive`,
+		`{"with":{"SID":"a"}}`:   `json: unknown field "SID": names are case-sensitive`,
+		`{"list":[{"KEY":1}]}`:   `json: unknown field "KEY": names are case-sensitive`,
+		`{"list":[{"Type":1}]}`:  `json: unknown field "Type"`,
+		`{"list":[{"key":"a"}]}`: "key must be an integer (got string)",
+		`[]`:                     "the body must be an object (got array)",
+		` `:                      "the body is empty",
+		`{} {}`:                  "more than one JSON value",
+		`{"type"`:                "unexpected EOF",
+	} {
+		if err := exact.UnmarshalStrict([]byte(text), &message{}, "the body"); err == nil || err.Error() != want {
+			t.Errorf("UnmarshalStrict(%s) = %v, want %s", text, err, want)
+		}
 	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		var before, after message
-		err := json.Unmarshal(data, &before)
-		named := exact.Names(data, &after)
-		if json.Valid(data) != json.Valid(named) {
-			t.Fatalf("%q became %q", data, named)
-		}
-		if len(named) == len(data) { // nothing was misnamed
-			return
-		}
-		if again := exact.Names(named, &after); string(again) != string(named) {
-			t.Fatalf("%q, and then %q: %v", named, again, err)
-		}
-	})
 }

@@ -4,7 +4,6 @@
 package rest
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -174,27 +173,19 @@ func Encode(w io.Writer, v any) {
 // Decode reads a body: exactly one JSON value of known members, in UTF-8 of at most limit bytes.
 func Decode(w http.ResponseWriter, r *http.Request, limit int64, v any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	if err == nil && !utf8.Valid(body) { // Decoding would replace such bytes.
+	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return wire.Errorf(wire.CodeBodyTooLarge, "the body has more than %d bytes", tooLarge.Limit)
+	}
+	if err != nil {
+		return wire.Errorf(wire.CodeBodyInvalid, "%v", err)
+	}
+	if !utf8.Valid(body) { // Decoding would replace such bytes.
 		return wire.Errorf(wire.CodeDataInvalid, "the body is not UTF-8")
 	}
-	if err == nil {
-		d := json.NewDecoder(bytes.NewReader(exact.Names(body, v)))
-		d.DisallowUnknownFields()
-		if err = d.Decode(v); err == nil {
-			if _, err = d.Token(); errors.Is(err, io.EOF) {
-				return nil
-			}
-			err = errors.New("more than one JSON value")
-		}
+	if err := exact.UnmarshalStrict(body, v, "the body"); err != nil {
+		return wire.Errorf(wire.CodeBodyInvalid, "%v", err)
 	}
-	var tooLarge *http.MaxBytesError
-	switch {
-	case errors.As(err, &tooLarge):
-		return wire.Errorf(wire.CodeBodyTooLarge, "the body has more than %d bytes", tooLarge.Limit)
-	case errors.Is(err, io.EOF):
-		return wire.Errorf(wire.CodeBodyInvalid, "the body is empty")
-	}
-	return wire.Errorf(wire.CodeBodyInvalid, "%v", exact.Explain(err, "the body"))
+	return nil
 }
 
 // Number reads a parameter that is a whole number.

@@ -4,7 +4,6 @@
 package gows
 
 import (
-	"encoding/json"
 	"net/http"
 
 	"github.com/tidewire/tidewire/internal/base/exact"
@@ -46,7 +45,7 @@ func (Dialect) Read(data []byte) ([]wire.Command, error) {
 		Channel string         `json:"channel"`
 		Data    any            `json:"data"`
 	}
-	if err := json.Unmarshal(exact.Names(data, &m), &m); err != nil {
+	if err := exact.Unmarshal(data, &m); err != nil {
 		return nil, wire.Errorf(wire.CodeDataInvalid, "the message is not a JSON object with a type")
 	}
 	channel, isText := m.Data.(string)
