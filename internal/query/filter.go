@@ -98,7 +98,7 @@ func eachMember(path string, raw json.RawMessage, read func(path, name string, r
 	if raw[0] != '{' {
 		return nil, fmt.Errorf("%s: an object is expected", path)
 	}
-	members, err := object(raw, MaxParams)
+	members, err := ObjectUpTo(raw, MaxParams)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

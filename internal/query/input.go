@@ -56,7 +56,7 @@ func (in values) read(text string) error {
 		return nil
 	}
 	clear(in)
-	members, err := object([]byte(text), math.MaxInt)
+	members, err := ObjectUpTo([]byte(text), math.MaxInt)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInput, err)
 	}
@@ -133,11 +133,11 @@ func (q *Query) canonical(input, actor json.RawMessage) (Input, error) {
 	if len(input) > MaxInput && len(capacities) == 0 {
 		return Input{}, fmt.Errorf("larger than %d bytes", MaxInput)
 	}
-	given, err := object(input, max(MaxParams, len(q.params)))
+	given, err := ObjectUpTo(input, max(MaxParams, len(q.params)))
 	if err != nil {
 		return Input{}, err
 	}
-	attributes, err := object(actor, math.MaxInt)
+	attributes, err := ObjectUpTo(actor, math.MaxInt)
 	if err != nil {
 		return Input{}, fmt.Errorf("actor: %w", err)
 	}
@@ -190,11 +190,13 @@ func (q *Query) canonical(input, actor json.RawMessage) (Input, error) {
 }
 
 // Object reads the members of an input, which is a JSON object or empty.
-func Object(raw json.RawMessage) (map[string]json.RawMessage, error) { return object(raw, MaxParams) }
+func Object(raw json.RawMessage) (map[string]json.RawMessage, error) {
+	return ObjectUpTo(raw, MaxParams)
+}
 
-// object reads the members of a JSON object, which may share the memory of raw. It refuses more
+// ObjectUpTo reads the members of a JSON object, which may share the memory of raw. It refuses more
 // than most of them, and repeated names.
-func object(raw json.RawMessage, most int) (map[string]json.RawMessage, error) {
+func ObjectUpTo(raw json.RawMessage, most int) (map[string]json.RawMessage, error) {
 	if members := (values{}); members.readPlain(raw) && len(members) <= most {
 		return members, nil
 	}

@@ -19,7 +19,7 @@ func FuzzPlainMembersAgreeWithTheDecoder(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		got := values{}
 		ok := got.readPlain(text)
-		want, err := object(text, math.MaxInt)
+		want, err := ObjectUpTo(text, math.MaxInt)
 		if ok && (err != nil || !reflect.DeepEqual(got, values(want))) {
 			t.Errorf("readPlain(%s) = %s, want %s (%v)", text, got, want, err)
 		}

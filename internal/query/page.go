@@ -212,7 +212,7 @@ func (q *Query) Window(input json.RawMessage) (w Window, rest json.RawMessage, e
 	if !def.paged() && len(def.Orders)+len(def.Filter)+len(def.Sort) == 0 && q.relevance == 0 || len(input) > MaxInput {
 		return w, input, nil
 	}
-	given, err := object(input, MaxParams)
+	given, err := ObjectUpTo(input, MaxParams)
 	if err == nil {
 		w, err = q.takeWindow(given)
 	}

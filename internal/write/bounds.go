@@ -3,13 +3,13 @@ package write
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/row"
+	"github.com/tidewire/tidewire/internal/query"
 	"github.com/tidewire/tidewire/mutation"
 )
 
@@ -22,34 +22,10 @@ const (
 	maxExponents = 100_000
 )
 
-// members reads a JSON object, which may be missing or null. It rejects repeated names.
+// members reads a JSON object, which may be missing or null. It rejects repeated names. The
+// values may share the memory of raw.
 func members(raw json.RawMessage) (map[string]json.RawMessage, error) {
-	out := map[string]json.RawMessage{}
-	if raw = bytes.TrimSpace(raw); len(raw) == 0 || string(raw) == "null" {
-		return out, nil
-	}
-	d := json.NewDecoder(bytes.NewReader(raw))
-	if t, err := d.Token(); err != nil || t != json.Delim('{') || !json.Valid(raw) {
-		return nil, errors.New("an input is a JSON object")
-	}
-	for d.More() {
-		t, err := d.Token()
-		if err != nil {
-			return nil, err
-		}
-		name := t.(string)
-		if out[name] != nil {
-			return nil, fmt.Errorf("parameter %.64q is given twice", name)
-		}
-		var v json.RawMessage
-		if err := d.Decode(&v); err != nil {
-			return nil, err
-		}
-		if out[name] = v; len(out) > maxMembers {
-			return nil, fmt.Errorf("more than %d parameters", maxMembers)
-		}
-	}
-	return out, nil
+	return query.ObjectUpTo(raw, maxMembers)
 }
 
 // measure returns the depth of valid JSON and the sum of the magnitudes of its exponents.
