@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/db/timeformat"
@@ -37,7 +36,9 @@ func (w *Write) withStoredTimes(
 		return bound, nil
 	}
 	o := outlineOf(s.sql, sqltext.SQLite)
-	table, err := writtenTable(ctx, tx, o)
+	// To ask the database itself would wait for the transaction, and make the feed follow the
+	// table.
+	table, err := w.dialect().Sketch(ctx, tx, o.table.At(len(o.table)-1).Text)
 	if err != nil {
 		return bound, err
 	}
@@ -90,26 +91,6 @@ func storedTime(c row.Column, sample timeformat.Sample, param, text string) (any
 		return nil, err
 	}
 	return argOf(raw, row.SQLite, row.Type{})
-}
-
-// writtenTable describes the table that a statement writes, as far as its times need that. Asking
-// the database itself would wait for the transaction, and make the feed follow the table.
-func writtenTable(ctx context.Context, tx Tx, o *outline) (*row.Table, error) {
-	name := o.table.At(len(o.table) - 1).Text
-	const sql = "SELECT name, type, coalesce(dflt_value, ''), pk FROM pragma_table_info(?1)"
-	anyValue := row.Column{Type: row.SQLiteType("", "", false)}
-	result := &row.Table{Engine: row.SQLite, Columns: slices.Repeat([]row.Column{anyValue}, 4)}
-	rows, err := tx.Select(ctx, feed.Select{Table: result, SQL: sql, Args: []any{name}})
-	table := &row.Table{Name: row.Name{Schema: "main", Table: name}, Engine: row.SQLite}
-	for i, r := range rows {
-		typ := row.SQLiteType(r[1].Text(), "", false)
-		column := row.Column{Name: r[0].Text(), Type: typ, Default: r[2].Text()}
-		table.Columns = append(table.Columns, column)
-		if r[3].Int() == 1 {
-			table.Key = []int{i}
-		}
-	}
-	return table, err
 }
 
 // numberedStore is a place where a statement stores a bare parameter, such as ?1, in a column.

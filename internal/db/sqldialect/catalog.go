@@ -20,6 +20,10 @@ type Catalog interface {
 	Locate(context.Context, Selector, row.Name) ([]Location, error)
 	// Session returns what Tidewire's own session knows of other names.
 	Session(context.Context, Selector) (Session, error)
+	// Sketch returns the names, types and defaults of a table's columns, with only the first column
+	// of its key. Without [Traits.DynamicTypes] nothing needs that, and it may fail with
+	// [errors.ErrUnsupported].
+	Sketch(ctx context.Context, s Selector, table string) (*row.Table, error)
 	// Indexes returns those of a table. A rowid has none.
 	Indexes(context.Context, Selector, row.Name) ([]sqlinfo.Index, error)
 	// UniqueIndexes returns those of all tables.

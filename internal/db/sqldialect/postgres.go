@@ -3,6 +3,7 @@ package sqldialect
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -177,6 +178,10 @@ func (c postgresCatalog) Defaults(ctx context.Context, s Selector, t *row.Table)
 		}
 	}
 	return defaults, err
+}
+
+func (postgresCatalog) Sketch(context.Context, Selector, string) (*row.Table, error) {
+	return nil, errors.ErrUnsupported
 }
 
 func (postgresCatalog) ReusesKeys(context.Context, Selector, *row.Table) (bool, error) {

@@ -40,6 +40,23 @@ func (sqliteCatalog) about(name row.Name, sql string) feed.Select {
 	return TextQuery(row.SQLite, name, sql, name.Table)
 }
 
+func (sqliteCatalog) Sketch(ctx context.Context, s Selector, name string) (*row.Table, error) {
+	const sql = "SELECT name, type, coalesce(dflt_value, ''), pk FROM pragma_table_info(?1)"
+	anyValue := row.Column{Type: row.SQLiteType("", "", false)}
+	result := &row.Table{Engine: row.SQLite, Columns: slices.Repeat([]row.Column{anyValue}, 4)}
+	rows, err := s.Select(ctx, feed.Select{Table: result, SQL: sql, Args: []any{name}})
+	table := &row.Table{Name: row.Name{Schema: "main", Table: name}, Engine: row.SQLite}
+	for i, r := range rows {
+		typ := row.SQLiteType(r[1].Text(), "", false)
+		column := row.Column{Name: r[0].Text(), Type: typ, Default: r[2].Text()}
+		table.Columns = append(table.Columns, column)
+		if r[3].Int() == 1 {
+			table.Key = []int{i}
+		}
+	}
+	return table, err
+}
+
 // sqliteIndex describes the index l of the table t.
 const sqliteIndex = `json_object('Name', l.name, 'Table', json_object('Schema', t.schema, 'Table', t.name),
 	'Unique', json(iif(l."unique", 'true', 'false')), 'Partial', json(iif(l.partial, 'true', 'false')),
