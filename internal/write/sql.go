@@ -35,7 +35,6 @@ func parse(text string, engine row.Engine) (statement, error) {
 	if strings.TrimSpace(text) == "" {
 		return s, errors.New("a statement is empty")
 	}
-	text = sqltext.SeparateParams(text, sqltext.DialectOf(engine))
 	tokens, err := sqltext.Lex(text, sqltext.DialectOf(engine))
 	if invalid, ok := errors.AsType[*sqltext.Error](err); ok {
 		if strings.HasPrefix(text[invalid.Pos:], "$"+actorPrefix) {

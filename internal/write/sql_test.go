@@ -15,7 +15,6 @@ func TestParseNumbersParametersAndKeepsTheRest(t *testing.T) {
 		{row.PostgreSQL, `$a + $b + $a, $now, $actor."o".id::int;`, `$1 + $2 + $1, $3::timestamptz, $4::int;`, "a b now actor.o.id"},
 		{row.PostgreSQL, `price$usd /* /* $x */ $y' */ E'''\'$z' $t$ $u $t$ $a -- $b`, `price$usd /* /* $x */ $y' */ E'''\'$z' $t$ $u $t$ $1 -- $b`, "a"},
 		{row.SQLite, "price$usd, [$x], `?`, $new.uuid.", "price$usd, [$x], `?`, ?1.", "new.uuid"},
-		{row.SQLite, `WHERE$a AND$actor."b" limit$c`, `WHERE ?1 AND ?2 limit ?3`, "a actor.b c"},
 	} {
 		got, err := parse(c.text, c.engine)
 		if err != nil || got.sql != c.want || strings.Join(got.params, " ") != c.params {

@@ -116,7 +116,7 @@ func (ms *Mutations) valueClaims(w *write.Definition) (keys []string) {
 	}
 	dialect := sqltext.DialectOf(ms.Database.Engine())
 	for _, statement := range w.SQL {
-		tokens, _ := sqltext.Lex(sqltext.SeparateParams(statement, dialect), dialect) // write.New reports errors
+		tokens, _ := sqltext.Lex(statement, dialect) // write.New reports errors
 		for _, t := range tokens {
 			if t.Kind == sqltext.Param {
 				keys = appendClaim(keys, t.Raw)
