@@ -8,13 +8,6 @@
 // other results of connect, data and for, may stand beside claims, and are ignored.
 //
 // Any other object has the flat shape, {"id": "7", "org": "x"}, in which every member is a claim.
-//
-// # A claim named claims
-//
-// A flat actor whose only claim is an object named claims looks like a nested one. So that rules
-// which read $actor.claims.NAME keep their result, the object also remains a claim of that name.
-// It does not if it has a member sub or claims, because it is then a whole set of claims, as those
-// of tokens and sessions are.
 package actorjson
 
 import (
@@ -108,16 +101,5 @@ func nested(members map[string]any) (access.Actor, error) {
 		return access.Actor{}, wire.Errorf(wire.CodeInputInvalid, "the id of actor must be a string, an integer, or null for an anonymous one")
 	}
 	claims, _ := members["claims"].(map[string]any)
-	actor := New(id, claims)
-	if mayBeOneClaim(claims) {
-		actor.Claims["claims"] = claims
-	}
-	return actor, nil
-}
-
-// mayBeOneClaim reports whether the member claims could be the only claim of a flat actor.
-func mayBeOneClaim(claims map[string]any) bool {
-	_, hasSubject := claims["sub"]
-	_, hasOwn := claims["claims"]
-	return len(claims) > 0 && !hasSubject && !hasOwn
+	return New(id, claims), nil
 }

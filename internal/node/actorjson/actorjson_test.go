@@ -22,7 +22,7 @@ func TestBothShapesGiveTheAttributesOfTheirActor(t *testing.T) {
 		{"PHP's empty claims", `{"id":7,"claims":[]}`, `{"id":"7","sub":"7"}`},
 		{"an empty id", `{"id":""}`, `{"id":null}`},
 		{"a nested claim named claims", `{"id":"a","claims":{"claims":{"k":1}}}`, `{"claims":{"k":1},"id":"a","sub":"a"}`},
-		{"either shape", `{"id":"a","claims":{"k":1}}`, `{"claims":{"k":1},"id":"a","k":1,"sub":"a"}`},
+		{"claims without a subject", `{"id":"a","claims":{"k":1}}`, `{"id":"a","k":1,"sub":"a"}`},
 		{"flat", `{"id":"a","org":"x"}`, `{"id":"a","org":"x"}`},
 		{"flat with a claim named data", `{"data":1,"id":"a"}`, `{"data":1,"id":"a"}`},
 		{"flat with a list named claims", `{"claims":["k"],"id":"a"}`, `{"claims":["k"],"id":"a"}`},
