@@ -37,12 +37,6 @@ export const isTooLarge = (text: string, limit = ANDROID_MAX_BYTES) =>
 export const waits = (row: Row) => !row.done && !row.error
 export const failed = (row: Row): row is Row & FailedWrite => !!row.error
 
-/**
- * Whether a tab with an earlier client keeps failing with a write that needs a `send` function.
- * Such a tab counts `tries` but not `attempts`, and never offers the lock.
- */
-export const stuckInEarlierClient = ({ custom, tries = 0, attempts = 0 }: Row) => !!custom && tries > attempts
-
 const texts = new WeakMap<Row, string>()
 
 /** What lies on disk of a row. */

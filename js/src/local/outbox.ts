@@ -11,7 +11,7 @@ import { faultDelay, MAX_DELAY_MS, REQUEST_TIMEOUT_MS } from '../mutation/retry.
 import { handedOver } from './baseline.js'
 import { type Disk, kept as keep, nameOf, openDisk } from './disk.js'
 import { readLeftovers, type Tombstone, unstoredOutcomes } from './leftovers.js'
-import { abandoned, added, answered, attributed, batched, cancelled, changed, discarded, evicted, failed, followed, isTooLarge, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, stuckInEarlierClient, textOf, waits, withdrawn } from './outbox-rows.js'
+import { abandoned, added, answered, attributed, batched, cancelled, changed, discarded, evicted, failed, followed, isTooLarge, judged, type Known, MAX_TEXT, MAX_WRITES, parsed, type Result, type Row, type Rows, retried, textOf, waits, withdrawn } from './outbox-rows.js'
 import { sameRows } from './record-set.js'
 import { Recovery } from './recovery.js'
 import type { Outbox, OutboxOptions, OutboxState } from './write.js'
@@ -102,8 +102,6 @@ export function createOutbox(options: OutboxOptions): Outbox {
   /** The key of the write that is in flight or waits for its retry. */
   let head: string | undefined
   let offered = false
-  /** The row for which this tab last stole the lock. Each failed attempt makes a new row. */
-  let stolenFor: Row | undefined
   let sendingElsewhere = false
   /** What this tab told last. */
   let said: News = false
@@ -270,14 +268,9 @@ export function createOutbox(options: OutboxOptions): Outbox {
     const first = pending.find(owns)
     if (leading) {
       if (!pending.every(owns) || (first && !canSend(first))) channel?.postMessage('offer')
-    } else if (first && canSend(first) && !pause._on) {
-      if (offered) {
-        offered = false
-        channel?.postMessage('yield')
-      } else if (stuckInEarlierClient(first) && first !== stolenFor && !sendingElsewhere) {
-        stolenFor = first
-        campaign({ steal: true })
-      }
+    } else if (offered && first && canSend(first) && !pause._on) {
+      offered = false
+      channel?.postMessage('yield')
     }
   }
 
