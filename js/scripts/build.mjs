@@ -57,7 +57,6 @@ const modules = {
     'laravel/index': 'src/integrations/laravel/index.ts',
     'laravel/echo': 'src/integrations/laravel/echo.ts',
     'local/index': 'src/local/index.ts',
-    'match/index': 'src/match/index.ts',
     'crosstab/index': 'src/crosstab/index.ts',
     'crosstab/runtime': 'src/crosstab/runtime.ts',
     'crosstab/tidewire': 'src/crosstab/tidewire.ts',
