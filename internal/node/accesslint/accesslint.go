@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/node/declared"
+	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
 const actorID = "$actor.id"
@@ -35,9 +36,10 @@ type reference struct{ entity, column string }
 type linter struct {
 	actorProof
 	entities map[string]declared.Entity // by name in lower case
-	rules    map[string]condition
-	reads    map[string][]read    // by table
-	parents  map[reference]string // the entities that includes refer to
+	rules    map[string]syntax.Expr     // what each named rule grants, by name in lower case
+	sets     map[string]condition       // the statement of each set, by name in lower case
+	reads    map[string][]read          // by table
+	parents  map[reference]string       // the entities that includes refer to
 	// keys is nil without a database.
 	keys *keyWalk
 }
@@ -60,12 +62,10 @@ func Check(cfg declared.All) (warnings []finding.Finding) {
 
 // openWrites returns the writes that ordinary users may run, under rules that the linter can read.
 func (l *linter) openWrites() []declared.Mutation {
-	namesRole := func(test condition) bool {
-		return slices.ContainsFunc(test, isActor) && slices.ContainsFunc(test, authority.MatchString)
-	}
+	namesRole := func(t syntax.Test) bool { return mentionsActor(t) && namesAuthority(t) }
 	return slices.DeleteFunc(plainWrites(l.cfg), func(m declared.Mutation) bool {
 		e, guard := l.cfg.EntityNamed(m.Entity), strings.TrimSpace(m.Guard)
-		isTrusted := guard == declared.ByApp || guard == "false" || outlineOf(l.cfg, guard).requires(namesRole)
+		isTrusted := guard == declared.ByApp || guard == "false" || requires(treeOfOutline(outlineOf(l.cfg, guard)), namesRole)
 		return e.Name == "" || hasDatabaseRules(e) || isTrusted
 	})
 }
@@ -73,7 +73,7 @@ func (l *linter) openWrites() []declared.Mutation {
 // writeOf returns a write with the conditions that can admit a user, its policy among them.
 func (l *linter) writeOf(m declared.Mutation, e declared.Entity) ruledWrite {
 	w := newWrite(m, e, l.grantsOf)
-	w.condition = append(w.condition, outlineOf(l.cfg, e.Policy)...)
+	w.condition.Args = append(w.condition.Args, treeOfOutline(outlineOf(l.cfg, e.Policy)))
 	w.isPersonal = l.trusts(e) || slices.ContainsFunc(w.rules, func(rule string) bool { return l.condition(rule) })
 	return w
 }
@@ -83,7 +83,14 @@ func tableOf(e declared.Entity) string {
 }
 
 func newLinter(cfg declared.All) *linter {
-	l := &linter{newActorProof(cfg), map[string]declared.Entity{}, map[string]condition{}, map[string][]read{}, map[reference]string{}, nil}
+	l := &linter{
+		actorProof: newActorProof(cfg),
+		entities:   map[string]declared.Entity{},
+		rules:      map[string]syntax.Expr{},
+		sets:       map[string]condition{},
+		reads:      map[string][]read{},
+		parents:    map[reference]string{},
+	}
 	for _, e := range cfg.Entities {
 		l.entities[strings.ToLower(e.Name)] = e
 	}
@@ -104,7 +111,7 @@ func newLinter(cfg declared.All) *linter {
 	}
 	for _, s := range cfg.Sets {
 		statement := statementOf(s.SQL)
-		l.rules[strings.ToLower(s.Name)] = statement
+		l.sets[strings.ToLower(s.Name)] = statement
 		if slices.ContainsFunc(statement, isActor) {
 			l.noteReads("set", s.Name, asUsed("set", s.Name, statement.reads()))
 		}
@@ -146,16 +153,17 @@ func (l *linter) noteParents(entity string, includes map[string]declared.Include
 type ruledWrite struct {
 	entity    declared.Entity
 	operation string
-	inputs    []string // columns that the client sets
-	stored    []string // those of the inputs that come from the row of an earlier step
-	claims    []string // columns set from a claim other than the id, or from a fresh key
-	condition condition
-	rules     []string // the text of each condition, and of the where
+	inputs    []string       // columns that the client sets
+	stored    []string       // those of the inputs that come from the row of an earlier step
+	claims    []string       // columns set from a claim other than the id, or from a fresh key
+	condition syntax.Logical // the AND of the conditions, in normal form
+	rules     []string       // the text of each condition, and of the where
 	// isPersonal means that one of the rules tests the user.
 	isPersonal bool
 }
 
-func newWrite(m declared.Mutation, e declared.Entity, spell func(rule string) condition) ruledWrite {
+// newWrite describes a write. treeOf returns the normal form of each of its conditions.
+func newWrite(m declared.Mutation, e declared.Entity, treeOf func(rule string) syntax.Expr) ruledWrite {
 	w := ruledWrite{entity: e, operation: "delete"}
 	values, rule, visible := m.Update, e.Delete, e.Visible
 	if len(m.Insert) > 0 {
@@ -167,10 +175,8 @@ func newWrite(m declared.Mutation, e declared.Entity, spell func(rule string) co
 	}
 	rule = cmp.Or(rule, e.Write)
 	w.rules = []string{visible, rule, m.Require, m.Where}
-	w.condition = slices.Concat(spell(visible), condition{"and"}, spell(rule), condition{"and"})
-	if m.Require != "" {
-		w.condition = slices.Concat(condition{"("}, requiredOfColumns(spell(m.Require), values), condition{")", "and"}, w.condition)
-	}
+	required := requiredOfColumns(treeOf(m.Require), values)
+	w.condition = syntax.Logical{Op: "and", Args: []syntax.Expr{required, treeOf(visible), treeOf(rule)}}
 	for _, column := range slices.Sorted(maps.Keys(values)) {
 		if value, _ := values[column].(string); clientInput.MatchString(value) && value != "$now" {
 			w.inputs = append(w.inputs, column)
@@ -197,55 +203,71 @@ func (w ruledWrite) ruleKey() string {
 
 // requiredOfColumns returns the require of a mutation with each input replaced by the column that
 // it sets.
-func requiredOfColumns(c condition, values map[string]any) condition {
-	for i, t := range c {
-		for _, column := range slices.Sorted(maps.Keys(values)) {
-			if value, _ := values[column].(string); isInput(t) && strings.EqualFold(value, t) {
-				c[i] = strings.ToLower(column)
-			}
+func requiredOfColumns(require syntax.Expr, values map[string]any) syntax.Expr {
+	columns := map[string]syntax.Operand{}
+	for _, column := range slices.Sorted(maps.Keys(values)) {
+		value, _ := values[column].(string)
+		if input := strings.ToLower(value); isInput(input) {
+			columns[input[1:]] = syntax.Operand{Kind: syntax.IsColumn, Text: strings.ToLower(column)}
 		}
 	}
-	return c
+	return substituting(columns).condition(require)
 }
 
 func isActor(t string) bool { return strings.HasPrefix(t, "$actor.") }
 
 func isClaim(t string) bool { return isActor(t) && t != actorID }
 
-// expand appends the text of each rule and set that a test uses, once.
-func (l *linter) expand(test condition) condition {
-	all, seen := slices.Clone(test), map[string]bool{}
-	for i := 0; i < len(all); i++ {
-		if name := all[i]; !seen[name] && (all.at(i+1) == "(" || all.at(i-1) == "set") {
-			all, seen[name] = append(all, l.rules[name]...), true
+// withCalledRules returns the AND of a test and of each named rule that it reaches, once.
+func (l *linter) withCalledRules(t syntax.Test) syntax.Logical {
+	whole := syntax.Logical{Op: "and", Args: []syntax.Expr{t}}
+	seen := map[string]bool{}
+	for i := 0; i < len(whole.Args); i++ {
+		for _, o := range syntax.All[syntax.Operand](whole.Args[i]) {
+			if o.Call != nil && !seen[o.Call.Name] {
+				seen[o.Call.Name] = true
+				whole.Args = append(whole.Args, l.rules[o.Call.Name])
+			}
 		}
 	}
-	return all
+	return whole
 }
 
 // privileged reports whether a test asks the token or another row for ownership or a role.
-func (l *linter) privileged(test condition) bool {
-	all := l.expand(test)
-	return (slices.Contains(all, "select") || slices.ContainsFunc(all, isClaim)) && slices.ContainsFunc(all, authority.MatchString)
+func (l *linter) privileged(t syntax.Test) bool {
+	whole := l.withCalledRules(t)
+	isSubquery := func(s *syntax.Selection) bool { return !s.ByKey }
+	asks := slices.ContainsFunc(paramsIn(whole), isClaim) || slices.ContainsFunc(syntax.All[*syntax.Selection](whole), isSubquery)
+	isNamed := namesAuthority(whole)
+	for _, inner := range syntax.All[syntax.Test](whole) {
+		for _, token := range l.sets[inner.Set] {
+			asks = asks || token == "select" || isClaim(token)
+			isNamed = isNamed || authority.MatchString(token)
+		}
+	}
+	return asks && isNamed
 }
 
 // administers reports whether a test is privileged, or is an IN WRITABLE of an entity that only
 // owners or some roles may update. entered has the entities on the way, so that a cycle ends.
-func (l *linter) administers(test condition, entered []string) bool {
-	name := unquote(test.at(len(test) - 2))
-	if test.at(len(test)-1) != forUpdate || test.at(0) == "not" || slices.Contains(entered, name) {
-		return l.privileged(test)
+func (l *linter) administers(t syntax.Test, entered []string) bool {
+	if t.Not || len(t.Selects) == 0 {
+		return l.privileged(t)
 	}
-	e := l.entities[name]
-	return l.grantsOf(cmp.Or(e.Update, e.Write)).requires(func(inner condition) bool {
-		ownsRow := slices.Contains(inner, actorID) && slices.ContainsFunc(inner, authority.MatchString)
-		return ownsRow || l.administers(inner, append(entered, name))
+	from := t.Selects[0].From[0]
+	if !from.Writable || slices.Contains(entered, from.Name.Text) {
+		return l.privileged(t)
+	}
+	e := l.entities[from.Name.Text]
+	return requires(l.grantsOf(cmp.Or(e.Update, e.Write)), func(inner syntax.Test) bool {
+		ownsRow := slices.Contains(paramsIn(inner), actorID) && namesAuthority(inner)
+		return ownsRow || l.administers(inner, append(entered, from.Name.Text))
 	})
 }
 
 // free reports whether an ordinary client can give a column any value.
 func (l *linter) free(w ruledWrite, column string) bool {
-	return !w.condition.requires(func(test condition) bool { return test.mentions(column) || l.privileged(test) })
+	return !requires(w.condition, func(t syntax.Test) bool { return hasName(namesIn(t), column) || l.privileged(t) })
 }
 
 // escalation describes how a mutation changes who has access. problem is empty if it does not.
@@ -261,7 +283,7 @@ func (l *linter) escalation(m declared.Mutation) (problem, fix string) {
 }
 
 func (l *linter) changedAccess(w ruledWrite) string {
-	if w.condition.requires(func(test condition) bool { return l.administers(test, nil) }) {
+	if requires(w.condition, func(t syntax.Test) bool { return l.administers(t, nil) }) {
 		return ""
 	}
 	table := tableOf(w.entity)
@@ -289,14 +311,14 @@ func (l *linter) unrestricted(w ruledWrite, r read) string {
 		return "" // Users may block others, and lift their own blocks.
 	}
 	for _, column := range w.inputs {
-		if r.columns.mentions(column) && l.free(w, column) {
+		if r.mentions(column) && l.free(w, column) {
 			return "set any " + column + " in"
 		}
 	}
 	switch {
 	case w.operation == "delete" && (r.negated || !w.isPersonal):
 		return "delete from"
-	case w.operation == "insert" && !r.negated && !r.columns.mentions("id") && !slices.ContainsFunc(slices.Concat(w.inputs, w.claims), r.columns.mentions):
+	case w.operation == "insert" && !r.negated && !r.mentions("id") && !slices.ContainsFunc(slices.Concat(w.inputs, w.claims), r.mentions):
 		return "add themselves to"
 	}
 	return ""

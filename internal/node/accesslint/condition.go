@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/db/sqltext"
-	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
 // condition is SQL as tokens in lower case. Quoted names keep their quotes.
@@ -26,13 +25,6 @@ func tokenize(sql string, dialect sqltext.Dialect) (c condition) {
 		}
 	}
 	return c
-}
-
-// conditionOf returns an access rule in its normal spelling. A rule that does not parse is empty,
-// since the compiler rejects it.
-func conditionOf(sql string) condition {
-	tree, _ := syntax.ParseCondition(sql)
-	return spell(tree)
 }
 
 // statementOf tokenizes the SELECT of a set. The linter has no database, so it reads the text as
@@ -72,32 +64,4 @@ func (c condition) end(i int) int {
 		}
 	}
 	return len(c)
-}
-
-// split cuts at an operator outside parentheses.
-func (c condition) split(operator string) (parts []condition) {
-	start := 0
-	for i := 0; i < len(c); i++ {
-		switch c[i] {
-		case "(":
-			i = c.end(i + 1)
-		case operator:
-			parts, start = append(parts, c[start:i]), i+1
-		}
-	}
-	return append(parts, c[start:])
-}
-
-// requires reports whether every way to meet the condition includes a test that matches.
-func (c condition) requires(matches func(test condition) bool) bool {
-	if parts := c.split("or"); len(parts) > 1 {
-		return !slices.ContainsFunc(parts, func(p condition) bool { return !p.requires(matches) })
-	}
-	if parts := c.split("and"); len(parts) > 1 {
-		return slices.ContainsFunc(parts, func(p condition) bool { return p.requires(matches) })
-	}
-	if c.at(0) == "(" && c.at(1) != "select" && c.end(1) == len(c)-1 {
-		return c[1 : len(c)-1].requires(matches)
-	}
-	return len(c) == 1 && c[0] == "false" || matches(c)
 }

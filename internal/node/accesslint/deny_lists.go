@@ -42,9 +42,7 @@ func denyListFix(filter declared.Entity) string {
 	return fix
 }
 
-func showsNoRow(e declared.Entity) bool {
-	return slices.Equal(conditionOf(e.Visible), condition{"false"})
-}
+func showsNoRow(e declared.Entity) bool { return isConstant(normalForm(e.Visible), syntax.IsFalse) }
 
 // use is a test of a set or a named rule in an access rule. If it is negated, it denies access.
 type use struct {

@@ -1,33 +1,19 @@
 package accesslint
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
-	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
-// maxExpandedTokens bounds the inlining of rules, which may call each other in a cycle.
-const maxExpandedTokens = 20_000
-
-var (
-	plainName = regexp.MustCompile(`^([a-z_]\w*|".*")$`)
-	keywords  = strings.Fields(`all and any array as asc between by case cast collate current_date current_time current_timestamp
-		desc distinct else end escape exists false from ilike in interval is join like not null on or select set then true
-		union visible when where`)
-)
-
-// isSearching reports whether a token is an operator or a function with which a client finds a
-// value in few steps, without guessing it.
-func isSearching(token string) bool {
-	return slices.Contains([]string{"<", "<=", ">", ">=", "like", "ilike"}, token) || syntax.FunctionNamed(token).Searches
-}
+// maxInlinedOperands bounds the inlining of rules, which may call each other in a cycle.
+const maxInlinedOperands = 20_000
 
 // source is a table that a condition can name.
 type source struct {
@@ -64,7 +50,7 @@ func (s source) secrecyOf(column string) secrecy {
 
 func (s source) hidesRows() bool {
 	return s.unfiltered && len(s.entities) > 0 && !slices.ContainsFunc(s.entities, func(e declared.Entity) bool {
-		return e.Policy == "" && (len(conditionOf(e.Visible)) == 0 || slices.Equal(conditionOf(e.Visible), condition{"true"}))
+		return e.Policy == "" && !restricts(e.Visible)
 	})
 }
 
@@ -74,10 +60,38 @@ func sourceOf(e declared.Entity) source {
 
 func isInput(t string) bool { return clientInput.MatchString(t) && t != "$now" }
 
-// isColumn reports whether the token at i can be the name of a column.
-func (c condition) isColumn(i int) bool {
-	return plainName.MatchString(c[i]) && !slices.Contains(keywords, c[i]) &&
-		c.at(i+1) != "(" && c.at(i+1) != "." && !slices.Contains([]string{"::", ":", "as", "visible", "set", "collate"}, c.at(i-1))
+// comparison is what a test has outside its subqueries.
+type comparison struct {
+	columns    []syntax.Operand
+	subqueries []*syntax.Selection
+	input      string // the first one, with its $; empty if there is none
+	searches   bool   // a client can find a value in few steps, without guessing it
+	isExists   bool
+}
+
+// comparisonOf describes a test or an operand.
+func comparisonOf(root any) (c comparison) {
+	syntax.Inspect(root, func(node any) bool {
+		switch n := node.(type) {
+		case *syntax.Selection:
+			c.subqueries = append(c.subqueries, n)
+			return false
+		case syntax.Test:
+			c.searches = slices.Contains([]string{"<", "<=", ">", ">=", "like", "ilike"}, n.Op)
+			c.isExists = n.Op == "exists"
+		case syntax.Operand:
+			switch {
+			case isColumn(n):
+				c.columns = append(c.columns, n)
+			case n.Function().Searches:
+				c.searches = true
+			case n.Kind == syntax.IsParam && isInput("$"+n.Text):
+				c.input = cmp.Or(c.input, "$"+n.Text)
+			}
+		}
+		return true
+	})
+	return c
 }
 
 // prober finds the tests of one declaration in which an input meets data that clients cannot read.
@@ -102,11 +116,11 @@ func (p *prober) report(problem, fix string, leak bool) {
 
 func (p *prober) query(q declared.Query) {
 	own := p.cfg.EntityNamed(q.Entity)
-	p.condition(p.inline(conditionOf(q.Where)), [][]source{{sourceOf(own)}}, false)
-	p.condition(p.inline(conditionOf(q.Visible)), [][]source{{sourceOf(own)}}, false)
+	p.examine(q.Where, own)
+	p.examine(q.Visible, own)
 	p.includes(q.Include)
-	where := tokenize(q.Where, sqltext.Condition) // The normal spelling has no casts.
-	if own.Policy+q.Policy != "" && (slices.Contains(where, "::") || slices.Contains(where, "cast")) {
+	isCast := func(o syntax.Operand) bool { return o.Calls("::") }
+	if own.Policy+q.Policy != "" && slices.ContainsFunc(syntax.All[syntax.Operand](parse(q.Where)), isCast) {
 		p.report("a row that the policy hides can make the cast in where fail, because the database runs first; "+
 			"the query then scans all other rows, up to the limit of a policy",
 			"move the policy's condition to visible", false)
@@ -126,181 +140,145 @@ func (p *prober) query(q declared.Query) {
 
 func (p *prober) includes(all map[string]declared.Include) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		related := p.cfg.EntityNamed(all[name].Entity())
-		p.condition(p.inline(conditionOf(all[name].Where)), [][]source{{sourceOf(related)}}, false)
+		p.examine(all[name].Where, p.cfg.EntityNamed(all[name].Entity()))
 		p.includes(all[name].Include)
 	}
 }
 
-// inline replaces each call of a rule that gets an input by the rule's condition.
-func (p *prober) inline(c condition) condition {
-	for i, steps := 0, 0; i < len(c) && len(c)+steps < maxExpandedTokens; i++ {
-		r := slices.IndexFunc(p.cfg.Rules, func(r declared.Rule) bool { return strings.EqualFold(r.Name, c[i]) })
-		if r < 0 || c.at(i+1) != "(" {
-			continue
-		}
-		end := c.end(i + 2)
-		if end == len(c) || !slices.ContainsFunc(c[i+2:end], isInput) {
-			continue
-		}
-		rule, args := p.cfg.Rules[r], c[i+2:end].split(",")
-		var body condition
-		for _, t := range conditionOf(rule.Where) {
-			n := slices.IndexFunc(rule.Args, func(name string) bool { return strings.EqualFold("$"+name, t) })
-			if n >= 0 && n < len(args) {
-				body = append(body, args[n]...)
-			} else {
-				body = append(body, t)
-			}
-		}
-		c = slices.Concat(c[:i], condition{"("}, body, c[end:])
-		steps++
+// examine examines a condition over the rows of an entity.
+func (p *prober) examine(text string, e declared.Entity) {
+	in := &inliner{rules: p.cfg.Rules}
+	p.condition(in.condition(parse(text)), [][]source{{sourceOf(e)}}, false)
+}
+
+// inliner replaces each call of a rule that gets an input by the rule's condition.
+type inliner struct {
+	rules    []declared.Rule
+	operands int // counts those that it has inlined
+}
+
+func (in *inliner) condition(e syntax.Expr) syntax.Expr {
+	return rewriter{replaceTest: in.test}.condition(e)
+}
+
+func (in *inliner) test(t syntax.Test) syntax.Expr {
+	called := calledRule(in.rules, t)
+	if called < 0 || !slices.ContainsFunc(paramsIn(t), isInput) || in.operands > maxInlinedOperands {
+		return t
 	}
-	return c
+	rule := in.rules[called]
+	args := map[string]syntax.Operand{}
+	for i := range min(len(rule.Args), len(t.Left.Call.Args)) {
+		args[strings.ToLower(rule.Args[i])] = t.Left.Call.Args[i]
+	}
+	body := substituting(args).condition(parse(rule.Where))
+	in.operands += len(syntax.All[syntax.Operand](body))
+	body = in.condition(body)
+	if t.Not {
+		return syntax.Logical{Op: "not", Args: []syntax.Expr{body}}
+	}
+	return body
 }
 
 // condition examines each test. scopes has the tables of each level, the innermost last. alone
 // means that the condition is all that selects the rows of the innermost ones.
-func (p *prober) condition(c condition, scopes [][]source, alone bool) {
-	for _, operator := range []string{"or", "and"} {
-		if parts := c.split(operator); len(parts) > 1 {
-			for _, part := range parts {
-				p.condition(part, scopes, alone && operator == "or")
-			}
-			return
+func (p *prober) condition(e syntax.Expr, scopes [][]source, alone bool) {
+	switch e := e.(type) {
+	case syntax.Logical:
+		for _, arg := range e.Args {
+			p.condition(arg, scopes, alone && e.Op != "and")
 		}
-	}
-	switch {
-	case c.at(0) == "not":
-		p.condition(c[1:], scopes, alone)
-	case c.at(0) == "(" && c.at(1) != "select" && c.end(1) == len(c)-1:
-		p.condition(c[1:len(c)-1], scopes, alone)
-	default:
-		p.test(c, scopes, alone)
+	case syntax.Test:
+		p.comparison(comparisonOf(e), scopes, alone)
 	}
 }
 
-// test examines a comparison and its subqueries.
-func (p *prober) test(c condition, scopes [][]source, alone bool) {
-	var outer condition
-	var subqueries []condition
-	for i := 0; i < len(c); i++ {
-		if c[i] == "(" && c.at(i+1) == "select" {
-			end := c.end(i + 1)
-			subqueries = append(subqueries, c[i+1:end].split("union")...)
-			i = end
-			continue
-		}
-		outer = append(outer, c[i])
+// comparison examines the subqueries and the columns of a comparison.
+func (p *prober) comparison(c comparison, scopes [][]source, alone bool) {
+	for _, s := range c.subqueries {
+		p.subquery(s, c, scopes)
 	}
-	for _, sub := range subqueries {
-		p.subquery(sub, outer, scopes)
-	}
-	input := slices.IndexFunc(outer, isInput)
-	if input < 0 {
+	if c.input == "" {
 		return
 	}
-	searches := slices.ContainsFunc(outer, isSearching)
-	for i := range outer {
-		if !outer.isColumn(i) {
-			continue
-		}
-		column := unquote(outer[i])
-		s, level := resolve(outer, i, scopes)
+	for _, column := range c.columns {
+		s, level := resolve(column, scopes)
 		switch {
 		case level != shown:
-			p.report(fmt.Sprintf("clients can probe the hidden column %s.%s with %s", s.table, column, outer[input]),
-				"compare the input only with columns that the entity shows", searches && level == hidden)
+			p.report(fmt.Sprintf("clients can probe the hidden column %s.%s with %s", s.table, column.Text, c.input),
+				"compare the input only with columns that the entity shows", c.searches && level == hidden)
 		case s.hidesRows():
-			p.report(fmt.Sprintf("clients can probe all rows of %s with %s, also those that entity %q hides", s.table, outer[input], s.entities[0].Name),
-				"select FROM VISIBLE "+s.entities[0].Name, searches && alone)
+			p.report(fmt.Sprintf("clients can probe all rows of %s with %s, also those that entity %q hides", s.table, c.input, s.entities[0].Name),
+				"select FROM VISIBLE "+s.entities[0].Name, c.searches && alone)
 		}
 	}
 }
 
-// resolve returns the table of the column at i. Without a qualifier that is a table which lists the
-// column as hidden, or else one of the innermost level.
-func resolve(c condition, i int, scopes [][]source) (source, secrecy) {
-	column := unquote(c[i])
+// resolve returns the table of a column. Without a qualifier that is a table which lists the column
+// as hidden, or else one of the innermost level.
+func resolve(column syntax.Operand, scopes [][]source) (source, secrecy) {
+	isQualified := column.Table != unqualified
 	for _, level := range slices.Backward(scopes) {
 		for _, s := range level {
-			if c.at(i-1) == "." && s.alias == unquote(c.at(i-2)) || c.at(i-1) != "." && s.secrecyOf(column) == hidden {
-				return s, s.secrecyOf(column)
+			if isQualified && s.alias == column.Table || !isQualified && s.secrecyOf(column.Text) == hidden {
+				return s, s.secrecyOf(column.Text)
 			}
 		}
 	}
-	innermost := scopes[len(scopes)-1]
-	if c.at(i-1) == "." || len(innermost) == 0 {
+	if isQualified {
 		return source{}, shown
 	}
+	innermost := scopes[len(scopes)-1]
 	if len(innermost) == 1 {
-		return innermost[0], innermost[0].secrecyOf(column)
+		return innermost[0], innermost[0].secrecyOf(column.Text)
 	}
 	return innermost[max(0, slices.IndexFunc(innermost, source.hidesRows))], shown
 }
 
-// subquery examines a SELECT. outer is the test that its result is part of.
-func (p *prober) subquery(sub, outer condition, scopes [][]source) {
-	clauses := sub.split("where")
-	head := clauses[0].split("from")
-	if len(head) < 2 {
-		return
+// subquery examines a SELECT. outer is the comparison that its result is part of.
+func (p *prober) subquery(s *syntax.Selection, outer comparison, scopes [][]source) {
+	var conditions []syntax.Expr
+	for _, item := range s.From {
+		conditions = append(conditions, item.On)
 	}
-	var sources []source
-	var conditions []condition
-	for _, joined := range head[1].split("join") {
-		parts := joined.split("on")
-		for _, item := range parts[0].split(",") {
-			sources = append(sources, p.fromItem(item))
-		}
-		conditions = append(conditions, parts[1:]...)
-	}
-	conditions = append(conditions, clauses[1:]...)
+	conditions = append(conditions, s.Where)
+	conditions = slices.DeleteFunc(conditions, func(e syntax.Expr) bool { return e == nil })
 	// A subquery that requires the actor's id or claims is an access check of its own.
-	if slices.ContainsFunc(conditions, func(c condition) bool { return c.requires(p.checksActor) }) {
-		for i := range sources {
-			sources[i].unfiltered = false
+	isChecked := requires(syntax.Logical{Op: "and", Args: conditions}, p.checksActor)
+	var sources []source
+	for _, item := range s.From {
+		from := source{table: item.Name.Text, entities: entitiesOver(p.cfg, item.Name.Text), unfiltered: !isChecked}
+		if item.Visible {
+			from = sourceOf(p.cfg.EntityNamed(item.Name.Text))
 		}
+		from.alias = item.Alias.Text
+		sources = append(sources, from)
 	}
 	scopes = append(slices.Clip(scopes), sources)
-	for _, c := range conditions {
-		p.condition(c, scopes, len(conditions) == 1 && slices.Contains(outer, "exists"))
+	for _, e := range conditions {
+		p.condition(e, scopes, len(conditions) == 1 && outer.isExists)
 	}
-	if slices.ContainsFunc(outer, isInput) {
-		comparison := slices.DeleteFunc(slices.Clone(outer), func(t string) bool { return !isInput(t) && !isSearching(t) })
-		p.test(slices.Concat(head[0], condition{","}, comparison), scopes, len(conditions) == 0)
+	if outer.input != "" && s.Result != nil {
+		result := comparisonOf(*s.Result)
+		result.input = cmp.Or(result.input, outer.input)
+		result.searches = result.searches || outer.searches
+		p.comparison(result, scopes, len(conditions) == 0)
 	}
 }
 
-func (p *prober) checksActor(test condition) bool {
-	isBlock := test.at(0) == "not" || len(test.split("<>")) > 1
-	return !isBlock && slices.ContainsFunc(test, func(t string) bool {
-		return isActor(t) || t == "visible" || slices.ContainsFunc(p.cfg.Rules, func(r declared.Rule) bool {
-			return strings.EqualFold(r.Name, t) && slices.ContainsFunc(conditionOf(r.Where), isActor)
-		})
-	})
-}
-
-// fromItem reads [VISIBLE] [schema.]name [[AS] alias].
-func (p *prober) fromItem(item condition) (s source) {
-	i := 0
-	if item.at(0) == "visible" {
-		i = 1
-		s = sourceOf(p.cfg.EntityNamed(unquote(item.at(i))))
-	} else {
-		if item.at(1) == "." {
-			i = 2
-		}
-		s = source{table: unquote(item.at(i)), entities: entitiesOver(p.cfg, unquote(item.at(i))), unfiltered: true}
+// checksActor reports whether a test names the user, itself or through a rule or an entity, and is
+// no block list.
+func (p *prober) checksActor(t syntax.Test) bool {
+	if t.Not || t.Op == "<>" {
+		return false
 	}
-	s.alias = unquote(item.at(i))
-	if item.at(i+1) == "as" {
-		i++
+	isFiltered := func(item syntax.FromItem) bool { return item.Visible }
+	callsCheck := func(inner syntax.Test) bool {
+		called := calledRule(p.cfg.Rules, inner)
+		return called >= 0 && mentionsActor(normalForm(p.cfg.Rules[called].Where))
 	}
-	if alias := item.at(i + 1); alias != "" && alias != "inner" {
-		s.alias = unquote(alias)
-	}
-	return s
+	return mentionsActor(t) || slices.ContainsFunc(syntax.All[syntax.FromItem](t), isFiltered) ||
+		slices.ContainsFunc(syntax.All[syntax.Test](t), callsCheck)
 }
 
 // probingWrite finds write rules that compare a column that the client sets with a hidden one: the
@@ -308,23 +286,21 @@ func (p *prober) fromItem(item condition) (s source) {
 func probingWrite(cfg declared.All, m declared.Mutation) []finding.Finding {
 	e := cfg.EntityNamed(m.Entity)
 	e.Columns = nil
-	w := newWrite(m, e, conditionOf)
+	w := newWrite(m, e, normalForm)
 	if w.operation != "update" { // an insert has no stored values to probe
 		return nil
 	}
-	var rule condition
-	for i := 0; i < len(w.condition); i++ {
-		t := w.condition[i]
-		switch {
-		case t == "(" && w.condition.at(i+1) == "select":
-			i = w.condition.end(i + 1)
-		case hasName(w.inputs, unquote(t)):
-			rule = append(rule, "$"+unquote(t))
-		default:
-			rule = append(rule, t)
+	columnsAsInputs := rewriter{replaceOperand: func(o syntax.Operand) syntax.Operand {
+		if isColumn(o) && hasName(w.inputs, o.Text) {
+			return syntax.Operand{Kind: syntax.IsParam, Text: o.Text}
 		}
-	}
+		return o
+	}}
 	p := &prober{cfg: cfg, subject: mutationNamed(m.Name)}
-	p.condition(rule, [][]source{{sourceOf(e)}}, false)
+	for _, t := range outermostTests(columnsAsInputs.condition(w.condition)) {
+		c := comparisonOf(t)
+		c.subqueries = nil // Their columns may belong to other tables.
+		p.comparison(c, [][]source{{sourceOf(e)}}, false)
+	}
 	return p.found
 }

@@ -168,9 +168,12 @@ func (p actorProof) mentionedInNode(root any) (found bool) {
 	return found
 }
 
-// grantsOf spells a condition with TRUE for each test that only keeps some users out, such as a
-// block list. Every stranger passes such a test, so the names in it must not excuse a rule.
-func (p actorProof) grantsOf(text string) condition { return spell(p.withoutBlocks(parse(text))) }
+// grantsOf returns the normal form of a condition, with TRUE for each test that only keeps some
+// users out, such as a block list. Every stranger passes such a test, so the names in it must not
+// excuse a rule.
+func (p actorProof) grantsOf(text string) syntax.Expr {
+	return rewriter{}.condition(p.withoutBlocks(parse(text)))
+}
 
 func (p actorProof) withoutBlocks(e syntax.Expr) syntax.Expr {
 	e = syntax.Normalize(e, false)
@@ -192,25 +195,14 @@ func isSelective(cfg declared.All, expression string) bool {
 	if word := strings.TrimSpace(expression); word == declared.ByApp || word == "false" {
 		return true
 	}
-	tokens := outlineOf(cfg, expression)
-	for i, token := range tokens {
-		testsSignIn := token == actorID && tokens.at(i+1) == `""`
-		if token == "actor" || isActor(token) && !testsSignIn {
+	outline := outlineOf(cfg, expression)
+	for i, part := range outline {
+		testsSignIn := part == actorID && i+1 < len(outline) && outline[i+1] == `""`
+		if part == "actor" || isActor(part) && !testsSignIn {
 			return true
 		}
 	}
 	return false
-}
-
-// outlineOf returns the tokens of a guard or a policy in CEL.
-func outlineOf(cfg declared.All, expression string) (c condition) {
-	if cfg.Outline == nil || expression == "" {
-		return nil
-	}
-	for _, token := range cfg.Outline(expression) {
-		c = append(c, strings.ToLower(token))
-	}
-	return c
 }
 
 // parse returns nil for a condition that does not parse, which the compiler reports.

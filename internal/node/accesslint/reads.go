@@ -10,15 +10,17 @@ import (
 
 // read is the use of a table by a subquery.
 type read struct {
-	reader     string    // the declaration that has the subquery
-	name       string    // of the table, without its schema
-	entity     bool      // name is an entity's
-	columns    condition // a superset: all tokens that no other table qualifies
-	negated    bool      // a row denies access
-	onlyDenies bool      // no row can grant access, whatever negated says
-	users      []string  // the columns that it compares with $actor.id
-	parent     bool      // the rows are found by their id: they are resources, not grants
+	reader     string   // the declaration that has the subquery
+	name       string   // of the table, without its schema
+	entity     bool     // name is an entity's
+	columns    []string // a superset: all names that no other table qualifies
+	negated    bool     // a row denies access
+	onlyDenies bool     // no row can grant access, whatever negated says
+	users      []string // the columns that it compares with $actor.id
+	parent     bool     // the rows are found by their id: they are resources, not grants
 }
+
+func (r read) mentions(column string) bool { return hasName(r.columns, column) }
 
 // readsOf finds the tables of a rule's subqueries. IN VISIBLE is not among them: it reads only a
 // key. A table is listed twice if its rows may both grant and deny access.
@@ -76,9 +78,8 @@ func (f *readFinder) subquery(s *syntax.Selection, of syntax.Test, negated bool)
 	// To be safe, a subquery also counts as what its own test makes of it, whatever encloses that.
 	// The value of a scalar one can always grant access.
 	byOwnTest := of.Not && slices.Contains(of.Selects, s)
-	tokens := spellSelection(s, of.Op)
 	for _, item := range s.From {
-		r := tokens.readOf(strings.ToLower(item.Name.Text), spellName(item.Alias.Text))
+		r := readOf(s, of.Op, item)
 		r.entity = item.Visible
 		r.onlyDenies = negated && slices.Contains(of.Selects, s)
 		if isActorID(of.Left) && s.Result != nil {
@@ -94,6 +95,76 @@ func (f *readFinder) subquery(s *syntax.Selection, of syntax.Test, negated bool)
 		f.test(syntax.Test{Left: *s.Result}, negated)
 	}
 	f.condition(s.Where, negated)
+}
+
+// readOf describes what a subquery reads of one of its tables. op is the operator of its test.
+func readOf(s *syntax.Selection, op string, item syntax.FromItem) read {
+	r := read{name: strings.ToLower(item.Name.Text)}
+	withoutOtherTables := rewriter{replaceOperand: func(o syntax.Operand) syntax.Operand {
+		if o.Table != unqualified && o.Table != r.name && o.Table != aliasOf(item) {
+			return syntax.Operand{Kind: syntax.IsNull, Pos: o.Pos}
+		}
+		return o
+	}}
+	s = withoutOtherTables.selection(s, op)
+	r.columns = namesIn(s)
+	for _, t := range syntax.All[syntax.Test](s) {
+		if t.Op != "=" || !isActorID(t.Left) && !isActorID(t.Args[0]) {
+			continue
+		}
+		for _, o := range syntax.All[syntax.Operand](t) {
+			if isColumn(o) {
+				r.users = append(r.users, o.Text)
+			}
+		}
+	}
+	mayBeUser := besideActorID(s)
+	r.parent = slices.ContainsFunc(syntax.All[syntax.Operand](s), func(o syntax.Operand) bool {
+		return isColumn(o) && o.Text == "id" && !mayBeUser[o.Pos]
+	})
+	return r
+}
+
+// besideActorID returns the positions of the operands that stand next to $actor.id in a subquery.
+// Such an id does not excuse a write, since it may be the user's own. To be safe, that also goes for
+// the nearest operand of an adjacent test, as in user_id = $actor.id AND id > 0.
+func besideActorID(s *syntax.Selection) map[int]bool {
+	positions := map[int]bool{}
+	note := func(operands ...syntax.Operand) {
+		for i := 1; i < len(operands); i++ {
+			if isActorID(operands[i-1]) {
+				positions[operands[i].Pos] = true
+			}
+			if isActorID(operands[i]) {
+				positions[operands[i-1].Pos] = true
+			}
+		}
+	}
+	noteAdjacent := func(conditions ...syntax.Expr) {
+		for i := 1; i < len(conditions); i++ {
+			before, _ := conditions[i-1].(syntax.Test)
+			after, isTest := conditions[i].(syntax.Test)
+			if isTest && len(before.Args) == 1 {
+				note(before.Args[0], after.Left)
+			}
+		}
+	}
+	syntax.Inspect(s, func(node any) bool {
+		switch n := node.(type) {
+		case *syntax.Selection:
+			noteAdjacent(n.From[len(n.From)-1].On, n.Where)
+		case syntax.Logical:
+			noteAdjacent(n.Args...)
+		case syntax.Test:
+			note(append([]syntax.Operand{n.Left}, n.Args...)...)
+		case syntax.Operand:
+			if n.Call != nil {
+				note(n.Call.Args...)
+			}
+		}
+		return true
+	})
+	return positions
 }
 
 // followNegated adds the reads of the rule or set that a negated test uses. Other uses add nothing
@@ -173,7 +244,7 @@ func (c condition) readOf(name, alias string) read {
 				continue
 			}
 		}
-		r.columns = append(r.columns, t)
+		r.columns = append(r.columns, unquote(t))
 		if c.at(j+1) == "=" && c.at(j+2) == actorID || c.at(first-1) == "=" && c.at(first-2) == actorID {
 			r.users = append(r.users, unquote(t))
 		}

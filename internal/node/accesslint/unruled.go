@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidewire/tidewire/internal/base/finding"
 	"github.com/tidewire/tidewire/internal/node/declared"
+	"github.com/tidewire/tidewire/internal/query/syntax"
 )
 
 // Unruled names each sql mutation that gets past the rules of a table that it writes, has no
@@ -46,7 +47,7 @@ func bypassedEntities(cfg declared.All, m declared.Mutation) []declared.Entity {
 
 // unrelatedRequire warns if a client can meet the condition with one input, and write with another.
 func unrelatedRequire(m declared.Mutation) []finding.Finding {
-	checked := inputsOf(conditionOf(m.Require))
+	checked := inputsOf(paramsIn(normalForm(m.Require)))
 	var written []string
 	for _, sql := range m.SQL {
 		written = append(written, inputsOf(statementOf(sql))...)
@@ -60,8 +61,8 @@ func unrelatedRequire(m declared.Mutation) []finding.Finding {
 		"check the input that selects the rows; set unfiltered: true if the condition is meant to allow any rows")}
 }
 
-func inputsOf(c condition) []string {
-	return slices.DeleteFunc(c, func(t string) bool { return !isInput(t) })
+func inputsOf(params []string) []string {
+	return slices.DeleteFunc(params, func(param string) bool { return !isInput(param) })
 }
 
 func unruledWarning(m declared.Mutation, e declared.Entity) finding.Finding {
@@ -87,6 +88,6 @@ func rulesOf(e declared.Entity) []string {
 }
 
 func restricts(sql string) bool {
-	rule := conditionOf(sql)
-	return len(rule) > 0 && !slices.Equal(rule, condition{"true"})
+	rule := normalForm(sql)
+	return rule != nil && !isConstant(rule, syntax.IsTrue)
 }

@@ -73,11 +73,9 @@ func (v view) admitsAllOf(m declared.Mutation) bool {
 
 // isRestricted reports whether the view keeps some users of a mutation from rows of the entity.
 func (v view) isRestricted(e declared.Entity, m declared.Mutation) bool {
-	adds := func(sql string) bool {
-		return restricts(sql) && !slices.Equal(conditionOf(sql), conditionOf(e.Visible))
-	}
+	adds := func(sql string) bool { return restricts(sql) && !isSameRule(sql, e.Visible) }
 	return adds(v.query.Visible) || v.query.Policy != "" && v.query.Policy != e.Policy ||
-		adds(v.where) && slices.ContainsFunc(conditionOf(v.where), isActor) ||
+		adds(v.where) && mentionsActor(normalForm(v.where)) ||
 		openGuard.MatchString(m.Guard) && !v.admitsAllOf(m)
 }
 
