@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/tidewire/tidewire/internal/base/finding"
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
@@ -37,7 +38,7 @@ type linter struct {
 	actorProof
 	entities map[string]declared.Entity // by name in lower case
 	rules    map[string]syntax.Expr     // what each named rule grants, by name in lower case
-	sets     map[string]condition       // the statement of each set, by name in lower case
+	sets     map[string]sqltext.Tokens  // the statement of each set, by name in lower case
 	reads    map[string][]read          // by table
 	parents  map[reference]string       // the entities that includes refer to
 	// keys is nil without a database.
@@ -87,7 +88,7 @@ func newLinter(cfg declared.All) *linter {
 		actorProof: newActorProof(cfg),
 		entities:   map[string]declared.Entity{},
 		rules:      map[string]syntax.Expr{},
-		sets:       map[string]condition{},
+		sets:       map[string]sqltext.Tokens{},
 		reads:      map[string][]read{},
 		parents:    map[reference]string{},
 	}
@@ -112,8 +113,8 @@ func newLinter(cfg declared.All) *linter {
 	for _, s := range cfg.Sets {
 		statement := statementOf(s.SQL)
 		l.sets[strings.ToLower(s.Name)] = statement
-		if slices.ContainsFunc(statement, isActor) {
-			l.noteReads("set", s.Name, asUsed("set", s.Name, statement.reads()))
+		if slices.ContainsFunc(statement, isActorToken) {
+			l.noteReads("set", s.Name, asUsed("set", s.Name, statementReads(statement)))
 		}
 	}
 	for _, e := range cfg.Entities {
@@ -241,8 +242,8 @@ func (l *linter) privileged(t syntax.Test) bool {
 	isNamed := namesAuthority(whole)
 	for _, inner := range syntax.All[syntax.Test](whole) {
 		for _, token := range l.sets[inner.Set] {
-			asks = asks || token == "select" || isClaim(token)
-			isNamed = isNamed || authority.MatchString(token)
+			asks = asks || token.Is("select") || isClaim(paramOf(token))
+			isNamed = isNamed || authority.MatchString(token.Text)
 		}
 	}
 	return asks && isNamed

@@ -68,12 +68,7 @@ func (f inputFilter) selectsAnyRow(where syntax.Expr) bool {
 	}
 	var earlier []string
 	for _, operand := range l.Args {
-		var inputs []string
-		for _, o := range syntax.All[syntax.Operand](operand) {
-			if o.Kind == syntax.IsParam {
-				inputs = append(inputs, o.Text)
-			}
-		}
+		inputs := paramsIn(operand)
 		sharesInput := slices.ContainsFunc(inputs, func(name string) bool { return slices.Contains(earlier, name) })
 		if sharesInput || !f.selectsAnyRow(operand) {
 			return false

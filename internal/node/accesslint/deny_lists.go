@@ -19,7 +19,7 @@ func FilteredDenyLists(cfg declared.All) (found []finding.Finding) {
 		if set.Unfiltered {
 			continue
 		}
-		for _, r := range statementOf(set.SQL).reads() {
+		for _, r := range statementReads(statementOf(set.SQL)) {
 			deniesAccess := uses[use{"set", strings.ToLower(set.Name), !r.negated}]
 			if entity := implicitFilter(cfg, set, r.name); deniesAccess && entity != "" {
 				found = append(found, declaration{"set", set.Name}.warn(CodeDenyList,

@@ -13,7 +13,7 @@ import (
 func Misspelled(cfg declared.All) (found []finding.Finding) {
 	examine := func(kind, name string, conditions ...string) {
 		for _, sql := range conditions {
-			if problem, fix := misspelling(tokenize(sql, sqltext.PostgreSQL)); problem != "" {
+			if problem, fix := misspelling(sql); problem != "" {
 				found = append(found, declaration{kind, name}.warn(CodeSuspect, problem, fix))
 			}
 		}
@@ -35,18 +35,20 @@ func Misspelled(cfg declared.All) (found []finding.Finding) {
 	return slices.Compact(found)
 }
 
-func misspelling(tokens condition) (problem, fix string) {
+// misspelling reads tokens and not the syntax tree, because some of these mistakes do not parse.
+func misspelling(sql string) (problem, fix string) {
+	tokens := sqltext.Significant(strings.ToLower(sql), sqltext.PostgreSQL)
 	for i, token := range tokens {
-		compared := i > 0 && slices.Contains([]string{"=", "<>", "!="}, tokens[i-1])
+		compared := tokens.Has(i-1, "=", "<>", "!=")
 		switch {
-		case strings.HasPrefix(token, "$actor.claims."):
+		case strings.HasPrefix(paramOf(token), "$actor.claims."):
 			return `$actor.claims.NAME reads a claim that is itself named "claims", so it is probably always NULL`,
 				"in SQL, write a claim as $actor.NAME; only guards spell it actor.claims.NAME"
-		case strings.HasPrefix(token, "'$actor."):
-			return token + " is text, and not the user", "remove the quotes"
-		case compared && token == "null":
+		case strings.HasPrefix(token.Raw, "'$actor."):
+			return token.Raw + " is text, and not the user", "remove the quotes"
+		case compared && token.Is("null"):
 			return "a comparison with NULL is never true", "write IS NULL or IS NOT NULL"
-		case compared && isActor(token) && i+2 < len(tokens) && isLogicalElsewhere(tokens[i+1], tokens[i+2]):
+		case compared && isActorToken(token) && i+2 < len(tokens) && isLogicalElsewhere(tokens[i+1], tokens[i+2]):
 			return "in SQL, && tests arrays and || joins texts", "join conditions with AND and OR"
 		}
 	}
@@ -54,6 +56,6 @@ func misspelling(tokens condition) (problem, fix string) {
 }
 
 // isLogicalElsewhere leaves out the usual concatenation, which is that with a literal.
-func isLogicalElsewhere(operator, next string) bool {
-	return operator == "&&" || operator == "||" && !strings.HasPrefix(next, "'")
+func isLogicalElsewhere(operator, next sqltext.Token) bool {
+	return operator.Is("&&") || operator.Is("||") && !strings.HasPrefix(next.Raw, "'")
 }

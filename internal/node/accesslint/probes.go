@@ -125,13 +125,13 @@ func (p *prober) query(q declared.Query) {
 			"the query then scans all other rows, up to the limit of a policy",
 			"move the policy's condition to visible", false)
 	}
-	statement := statementOf(q.SQL)
-	if !q.Unfiltered || !slices.ContainsFunc(statement, isInput) {
+	if !q.Unfiltered || len(inputsOf(q.SQL)) == 0 {
 		return
 	}
+	statement := statementOf(q.SQL)
 	for i, t := range statement { // only a name with its schema gets around the entity
-		s := source{table: unquote(t), entities: entitiesOver(p.cfg, unquote(t)), unfiltered: true}
-		if statement.at(i-1) == "." && s.hidesRows() {
+		s := source{table: t.Text, entities: entitiesOver(p.cfg, t.Text), unfiltered: true}
+		if statement.At(i-1).Is(".") && s.hidesRows() {
 			p.report("an input can probe all rows of "+s.table+", which unfiltered: true reads around its entity",
 				"name the table without its schema, and remove unfiltered", false)
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidewire/tidewire/internal/db/sqltext"
 	"github.com/tidewire/tidewire/internal/node/declared"
 	"github.com/tidewire/tidewire/internal/query/syntax"
 )
@@ -124,8 +125,10 @@ func (p actorProof) set(name string, filters func(declared.Entity) bool) bool {
 			return false
 		}
 		statement := statementOf(set.SQL)
-		isRead := func(e declared.Entity) bool { return statement.mentions(tableOf(e)) && filters(e) }
-		return slices.ContainsFunc(statement, isActor) || !set.Unfiltered && slices.ContainsFunc(p.cfg.Entities, isRead)
+		isRead := func(e declared.Entity) bool {
+			return slices.ContainsFunc(statement, func(t sqltext.Token) bool { return t.Names(tableOf(e)) }) && filters(e)
+		}
+		return slices.ContainsFunc(statement, isActorToken) || !set.Unfiltered && slices.ContainsFunc(p.cfg.Entities, isRead)
 	})
 }
 

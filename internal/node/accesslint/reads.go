@@ -180,77 +180,12 @@ func (f *readFinder) followNegated(t syntax.Test) {
 		if t.Op != "set" || !strings.EqualFold(set.Name, t.Set) {
 			continue
 		}
-		for _, r := range statementOf(set.SQL).reads() {
+		for _, r := range statementReads(statementOf(set.SQL)) {
 			r.negated = !r.negated
 			r.onlyDenies = r.negated
 			f.found = append(f.found, r)
 		}
 	}
-}
-
-// reads finds the tables of a set's statement. That is SQL which only the database parses, so it
-// has no syntax tree.
-func (c condition) reads() (found []read) {
-	for start, t := range c {
-		if t != "select" {
-			continue
-		}
-		sub, inFrom := c[start:c.end(start)], false
-		for i := 0; i < len(sub); i++ {
-			switch t := sub[i]; {
-			case t == "(":
-				i = sub.end(i + 1)
-			case t == "where":
-				inFrom = false
-			case t == "from" && sub.at(i-1) != "distinct", t == "join", t == "," && inFrom:
-				r := sub.readAt(i + 1)
-				r.negated = c.negates(start)
-				r.onlyDenies = r.negated
-				found, inFrom = append(found, r), true
-			}
-		}
-	}
-	return found
-}
-
-// negates reports whether the subquery whose SELECT is at i follows NOT IN, NOT EXISTS or <> ALL,
-// with any parentheses between them.
-func (c condition) negates(i int) bool {
-	before := slices.DeleteFunc(slices.Clone(c[:i]), func(t string) bool { return t == "(" })
-	operator, keyword := before.at(len(before)-2), before.at(len(before)-1)
-	return operator == "not" || keyword == "all" && (operator == "<>" || operator == "!=")
-}
-
-// readAt describes the item of a statement's FROM that begins at i.
-func (c condition) readAt(i int) read {
-	if c.at(i+1) == "." {
-		i += 2
-	}
-	alias := c.at(i + 1)
-	if alias == "as" {
-		alias = c.at(i + 2)
-	}
-	return c.readOf(unquote(c.at(i)), alias)
-}
-
-// readOf describes what a subquery reads of one of its tables.
-func (c condition) readOf(name, alias string) read {
-	r := read{name: name}
-	for j, t := range c {
-		first := j
-		if c.at(j-1) == "." {
-			first -= 2
-			if unquote(c.at(first)) != name && c.at(first) != alias {
-				continue
-			}
-		}
-		r.columns = append(r.columns, unquote(t))
-		if c.at(j+1) == "=" && c.at(j+2) == actorID || c.at(first-1) == "=" && c.at(first-2) == actorID {
-			r.users = append(r.users, unquote(t))
-		}
-		r.parent = r.parent || unquote(t) == "id" && c.at(j+2) != actorID && c.at(first-2) != actorID
-	}
-	return r
 }
 
 // calledRule returns the index of the rule that a test calls, or -1.

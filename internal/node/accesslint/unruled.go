@@ -30,11 +30,8 @@ func Unruled(cfg declared.All) (warnings []finding.Finding) {
 func bypassedEntities(cfg declared.All, m declared.Mutation) []declared.Entity {
 	var written []declared.Entity
 	for _, sql := range m.SQL {
-		statement := statementOf(sql)
-		for i := range statement {
-			if statement.namesWrittenTable(i) {
-				written = append(written, writtenTable(cfg, statement[i+1:]).entities...)
-			}
+		for _, table := range writtenTables(statementOf(sql)) {
+			written = append(written, entitiesOver(cfg, table)...)
 		}
 	}
 	return slices.DeleteFunc(written, func(e declared.Entity) bool {
@@ -47,11 +44,8 @@ func bypassedEntities(cfg declared.All, m declared.Mutation) []declared.Entity {
 
 // unrelatedRequire warns if a client can meet the condition with one input, and write with another.
 func unrelatedRequire(m declared.Mutation) []finding.Finding {
-	checked := inputsOf(paramsIn(normalForm(m.Require)))
-	var written []string
-	for _, sql := range m.SQL {
-		written = append(written, inputsOf(statementOf(sql))...)
-	}
+	checked := slices.DeleteFunc(paramsIn(normalForm(m.Require)), func(param string) bool { return !isInput(param) })
+	written := inputsOf(m.SQL...)
 	shared := slices.ContainsFunc(checked, func(input string) bool { return slices.Contains(written, input) })
 	if shared || len(checked) == 0 || len(written) == 0 {
 		return nil
@@ -59,10 +53,6 @@ func unrelatedRequire(m declared.Mutation) []finding.Finding {
 	return []finding.Finding{mutationNamed(m.Name).warn(CodeUnruled,
 		fmt.Sprintf("its require checks %s, but its sql uses only other inputs, such as %s", checked[0], written[0]),
 		"check the input that selects the rows; set unfiltered: true if the condition is meant to allow any rows")}
-}
-
-func inputsOf(params []string) []string {
-	return slices.DeleteFunc(params, func(param string) bool { return !isInput(param) })
 }
 
 func unruledWarning(m declared.Mutation, e declared.Entity) finding.Finding {
