@@ -40,7 +40,7 @@ func firstDisconnected(s *syntax.Selection) int {
 	var links [][]string
 	for _, t := range tests {
 		names := linkedNames(t)
-		if len(names) > 1 && slices.Contains(names, unqualified) && countColumns(t) > 1 {
+		if len(names) > 1 && slices.Contains(names, unqualified) && len(columnsIn(t)) > 1 {
 			return -1 // Only the database knows which tables this test connects.
 		}
 		links = append(links, slices.DeleteFunc(names, func(name string) bool { return name == unqualified }))
@@ -70,10 +70,6 @@ func linkedNames(t syntax.Test) (names []string) {
 		}
 	}
 	return names
-}
-
-func countColumns(t syntax.Test) int {
-	return len(slices.DeleteFunc(syntax.All[syntax.Operand](t), func(o syntax.Operand) bool { return !isColumn(o) }))
 }
 
 func isColumn(o syntax.Operand) bool { return o.Kind == syntax.IsColumn && o.Call == nil }

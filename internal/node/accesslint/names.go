@@ -7,7 +7,7 @@ import (
 )
 
 // requires reports whether every way to meet a condition in normal form includes a test that
-// matches. That holds for FALSE, since there is no way to meet it.
+// matches. That holds for FALSE, since there is no way to meet it. It does not look inside a NOT.
 func requires(e syntax.Expr, matches func(syntax.Test) bool) bool {
 	holds := func(arg syntax.Expr) bool { return requires(arg, matches) }
 	switch e := e.(type) {
@@ -35,6 +35,10 @@ func namesIn(root any) (names []string) {
 		return true
 	})
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+}
+
+func columnsIn(root any) []syntax.Operand {
+	return slices.DeleteFunc(syntax.All[syntax.Operand](root), func(o syntax.Operand) bool { return !isColumn(o) })
 }
 
 // paramsIn returns the parameters in a tree, each with its $, in the order of the text.

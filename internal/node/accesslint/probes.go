@@ -145,7 +145,7 @@ func (p *prober) includes(all map[string]declared.Include) {
 	}
 }
 
-// examine examines a condition over the rows of an entity.
+// examine finds the probes in a condition over the rows of an entity.
 func (p *prober) examine(text string, e declared.Entity) {
 	in := &inliner{rules: p.cfg.Rules}
 	p.condition(in.condition(parse(text)), [][]source{{sourceOf(e)}}, false)
@@ -174,7 +174,7 @@ func (in *inliner) test(t syntax.Test) syntax.Expr {
 	body := substituting(args).condition(parse(rule.Where))
 	in.operands += len(syntax.All[syntax.Operand](body))
 	body = in.condition(body)
-	if t.Not {
+	if t.Not { // The body stays as it is written, so a test in its OR still counts as alone.
 		return syntax.Logical{Op: "not", Args: []syntax.Expr{body}}
 	}
 	return body

@@ -112,16 +112,12 @@ func readOf(s *syntax.Selection, op string, item syntax.FromItem) read {
 		if t.Op != "=" || !isActorID(t.Left) && !isActorID(t.Args[0]) {
 			continue
 		}
-		for _, o := range syntax.All[syntax.Operand](t) {
-			if isColumn(o) {
-				r.users = append(r.users, o.Text)
-			}
+		for _, column := range columnsIn(t) {
+			r.users = append(r.users, column.Text)
 		}
 	}
 	mayBeUser := besideActorID(s)
-	r.parent = slices.ContainsFunc(syntax.All[syntax.Operand](s), func(o syntax.Operand) bool {
-		return isColumn(o) && o.Text == "id" && !mayBeUser[o.Pos]
-	})
+	r.parent = slices.ContainsFunc(columnsIn(s), func(o syntax.Operand) bool { return o.Text == "id" && !mayBeUser[o.Pos] })
 	return r
 }
 
@@ -144,7 +140,7 @@ func besideActorID(s *syntax.Selection) map[int]bool {
 		for i := 1; i < len(conditions); i++ {
 			before, _ := conditions[i-1].(syntax.Test)
 			after, isTest := conditions[i].(syntax.Test)
-			if isTest && len(before.Args) == 1 {
+			if isTest && !after.Not && len(before.Args) == 1 {
 				note(before.Args[0], after.Left)
 			}
 		}

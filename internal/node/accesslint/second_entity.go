@@ -32,14 +32,5 @@ func ReturnedBySecondEntities(cfg declared.All) (found []finding.Finding) {
 }
 
 func isQueried(cfg declared.All, entity string) bool {
-	return slices.ContainsFunc(cfg.Queries, func(q declared.Query) bool { return q.Entity == entity || includes(q.Include, entity) })
-}
-
-func includes(all map[string]declared.Include, entity string) bool {
-	for _, include := range all {
-		if include.One == entity || include.Many == entity || includes(include.Include, entity) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(cfg.Queries, func(q declared.Query) bool { return q.Entity == entity || includesEntity(q.Include, entity) })
 }

@@ -41,14 +41,14 @@ func inputsOf(statements ...string) (inputs []string) {
 	return inputs
 }
 
-// leadingTable reads [schema.]table [[AS] alias]. Both results are empty if no name comes first.
+// leadingTable reads [schema.]table [[AS] alias]. Both results are zero if no name comes first.
 // For a table without an alias, alias is the keyword or the symbol after it.
-func leadingTable(tokens sqltext.Tokens) (table, alias string) {
+func leadingTable(tokens sqltext.Tokens) (table string, alias sqltext.Token) {
 	parts, rest := tokens.Dotted()
 	if parts == nil {
-		return "", ""
+		return "", sqltext.Token{}
 	}
-	return parts[len(parts)-1], rest.Skip("as").At(0).Text
+	return parts[len(parts)-1], rest.Skip("as").At(0)
 }
 
 // writtenTables returns the tables that a statement inserts into, updates or deletes from.
@@ -112,19 +112,24 @@ func readAt(subquery sqltext.Tokens, at int) read {
 	r := read{name: table}
 	isUser := func(i int) bool { return paramOf(subquery.At(i)) == actorID }
 	for i, t := range subquery {
-		first := i // This is the position of the qualifier, if the name has one.
+		first := i // This is the position of the qualifier, if the token has one.
 		if subquery.At(i - 1).Is(".") {
 			first = i - 2
 		}
-		ofOtherTable := first < i && !subquery.At(first).Names(table) && !subquery.At(first).Names(alias)
-		if !t.IsName() || ofOtherTable {
+		byAlias := first < i && !subquery.At(first).Names(table)
+		if byAlias && !subquery.At(first).Names(alias.Text) {
 			continue
 		}
-		r.columns = append(r.columns, t.Text)
+		if t.IsName() {
+			r.columns = append(r.columns, t.Text)
+		}
+		if byAlias && subquery.At(first).Kind != alias.Kind {
+			continue // With and without quotes it can be two names, so the column excuses no write.
+		}
 		if subquery.Has(i+1, "=") && isUser(i+2) || subquery.Has(first-1, "=") && isUser(first-2) {
 			r.users = append(r.users, t.Text)
 		}
-		r.parent = r.parent || t.Text == "id" && !isUser(i+2) && !isUser(first-2)
+		r.parent = r.parent || t.Names("id") && !isUser(i+2) && !isUser(first-2)
 	}
 	return r
 }

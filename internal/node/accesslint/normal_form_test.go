@@ -86,3 +86,26 @@ func TestEqualRulesGetEqualWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestFindingsFollowTheSyntaxTree(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		rule, finding string
+		want          bool
+	}{
+		// A column is one even if it is named like a keyword, a rule or a function.
+		{"EXISTS (SELECT 1 FROM seats WHERE visible LIKE $q)", accesslint.CodeLeak, true},
+		{"EXISTS (SELECT 1 FROM seats WHERE seated LIKE $q)", accesslint.CodeLeak, true},
+		{"EXISTS (SELECT 1 FROM seats WHERE größe LIKE $q)", accesslint.CodeLeak, true},
+		{"EXISTS (SELECT 1 FROM seats WHERE search = $q)", accesslint.CodeLeak, false},
+		// Users may lift their blocks of others, but not those of themselves.
+		{"NOT EXISTS (SELECT 1 FROM seats WHERE lower(blocked) = $actor.id)", "delete from seats", false},
+		{"NOT EXISTS (SELECT 1 FROM seats WHERE lower(user_id) = $actor.id)", "delete from seats", true},
+		// An id beside $actor.id does not make the rows resources.
+		{"org_id IN (SELECT org_id " + ownSeats + " AND id > 0)", "set any org_id", true},
+	} {
+		if got := lintRule(c.rule); strings.Contains(got, c.finding) != c.want {
+			t.Errorf("%s: got %s, want %q in it: %t", c.rule, got, c.finding, c.want)
+		}
+	}
+}
