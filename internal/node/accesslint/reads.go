@@ -122,8 +122,8 @@ func readOf(s *syntax.Selection, op string, item syntax.FromItem) read {
 }
 
 // besideActorID returns the positions of the operands that stand next to $actor.id in a subquery.
-// Such an id does not excuse a write, since it may be the user's own. To be safe, that also goes for
-// the nearest operand of an adjacent test, as in user_id = $actor.id AND id > 0.
+// Such an id does not excuse a write, since it may be the user's own. To be safe, that also goes
+// for the nearest operand of an adjacent test, as in user_id = $actor.id AND id > 0.
 func besideActorID(s *syntax.Selection) map[int]bool {
 	positions := map[int]bool{}
 	note := func(operands ...syntax.Operand) {

@@ -95,7 +95,8 @@ func statementReads(statement sqltext.Tokens) (found []read) {
 			}
 		}
 	}
-	return found
+	// A subquery in FROM has no name, and its own tables are in the list.
+	return slices.DeleteFunc(found, func(r read) bool { return r.name == "" })
 }
 
 // endsInNegation reports whether tokens end in NOT IN, NOT EXISTS or <> ALL, apart from any opening
