@@ -259,7 +259,7 @@ func (l *linter) administers(t syntax.Test, entered []string) bool {
 	if !from.Writable || slices.Contains(entered, from.Name.Text) {
 		return l.privileged(t)
 	}
-	e := l.entities[from.Name.Text]
+	e := l.cfg.EntityNamed(from.Name.Text)
 	return requires(l.grantsOf(cmp.Or(e.Update, e.Write)), func(inner syntax.Test) bool {
 		ownsRow := slices.Contains(paramsIn(inner), actorID) && namesAuthority(inner)
 		return ownsRow || l.administers(inner, append(entered, from.Name.Text))

@@ -20,6 +20,7 @@ func advise(q declared.Query, m declared.Mutation) (problems string) {
 			{Name: "person", From: "public.staff", Visible: "org = $actor.org", Hide: []string{"salary"}, Writable: []string{"team", "bonus"}, Write: "bonus <= salary"},
 			{Name: "team", From: "teams", Columns: []string{"name", "team"}},
 			{Name: "tag", From: "tags"},
+			{Name: "payGrade", From: "grades", Hide: []string{"salary"}},
 		},
 		Queries: []declared.Query{q}, Mutations: []declared.Mutation{m},
 	}
@@ -56,6 +57,7 @@ func TestInputsThatProbeHiddenData(t *testing.T) {
 		{"tag", "EXISTS (SELECT 1 FROM staff s WHERE s.id = tags.owner AND s.name LIKE $p)", `"person" hides`},
 		{"tag", "$p IN (SELECT name FROM public.staff)", `"person" hides`},
 		{"tag", "(SELECT max(salary) FROM VISIBLE person) > $n", "staff.salary with $n!"},
+		{"tag", "(SELECT max(salary) FROM VISIBLE payGrade) > $n", "grades.salary with $n!"},
 		{"tag", "EXISTS (SELECT 1 FROM teams t JOIN staff AS s ON s.name = $p)", `"person" hides`},
 		{"tag", "EXISTS (SELECT 1 FROM VISIBLE person s WHERE s.name LIKE $p)", ""},
 		{"tag", "EXISTS (SELECT 1 FROM staff s WHERE s.org = $actor.org AND s.name LIKE $p)", ""},

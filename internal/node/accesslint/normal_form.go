@@ -105,7 +105,10 @@ func (r rewriter) selection(s *syntax.Selection, op string) *syntax.Selection {
 	}
 	for _, item := range s.From {
 		from := syntax.FromItem{Visible: item.Visible, Writable: item.Writable, On: r.condition(item.On)}
-		from.Name.Text = strings.ToLower(item.Name.Text)
+		from.Name.Text = item.Name.Text
+		if !item.Visible { // The names of entities are case-sensitive.
+			from.Name.Text = strings.ToLower(item.Name.Text)
+		}
 		from.Alias.Text = aliasOf(item)
 		copied.From = append(copied.From, from)
 	}

@@ -101,11 +101,29 @@ func TestFindingsFollowTheSyntaxTree(t *testing.T) {
 		// Users may lift their blocks of others, but not those of themselves.
 		{"NOT EXISTS (SELECT 1 FROM seats WHERE lower(blocked) = $actor.id)", "delete from seats", false},
 		{"NOT EXISTS (SELECT 1 FROM seats WHERE lower(user_id) = $actor.id)", "delete from seats", true},
-		// An id beside $actor.id does not make the rows resources.
-		{"org_id IN (SELECT org_id " + ownSeats + " AND id > 0)", "set any org_id", true},
 	} {
 		if got := lintRule(c.rule); strings.Contains(got, c.finding) != c.want {
 			t.Errorf("%s: got %s, want %q in it: %t", c.rule, got, c.finding, c.want)
+		}
+	}
+}
+
+func TestOnlyItsOwnIDMakesATableOneOfResources(t *testing.T) {
+	t.Parallel()
+	for condition, isResource := range map[string]bool{
+		"id > 0":                         false, // It stands beside $actor.id.
+		"plan IN (SELECT id FROM plans)": false,
+		"EXISTS (SELECT 1 FROM plans WHERE seat = seats.id)": true,
+	} {
+		found := accesslint.Check(declared.All{
+			Entities: []declared.Entity{
+				{Name: "doc", From: "docs", Visible: "org_id IN (SELECT org_id " + ownSeats + " AND " + condition + ")"},
+				{Name: "seat", From: "seats", Visible: own},
+			},
+			Mutations: []declared.Mutation{{Name: "move", Entity: "seat", Guard: "public", Update: map[string]any{"org_id": "$org"}}},
+		})
+		if got := fmt.Sprint(found); strings.Contains(got, "set any org_id") == isResource {
+			t.Errorf("%s: got %s, want a finding: %t", condition, got, !isResource)
 		}
 	}
 }

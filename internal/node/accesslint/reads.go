@@ -117,7 +117,12 @@ func readOf(s *syntax.Selection, op string, item syntax.FromItem) read {
 		}
 	}
 	mayBeUser := besideActorID(s)
-	r.parent = slices.ContainsFunc(columnsIn(s), func(o syntax.Operand) bool { return o.Text == "id" && !mayBeUser[o.Pos] })
+	inner := syntax.All[*syntax.Selection](s)[1:]
+	r.parent = slices.ContainsFunc(columnsIn(s), func(o syntax.Operand) bool {
+		has := func(inner *syntax.Selection) bool { return slices.Contains(columnsIn(inner), o) }
+		isOfInnerTable := o.Table == unqualified && slices.ContainsFunc(inner, has)
+		return o.Text == "id" && !mayBeUser[o.Pos] && !isOfInnerTable
+	})
 	return r
 }
 
