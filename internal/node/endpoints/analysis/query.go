@@ -128,7 +128,7 @@ func (a *analyzer) clausesOf(ts sqltext.Tokens) (found clauses) {
 // of tokens to skip.
 func clauseAt(ts sqltext.Tokens, i int) (clause, keywords int) {
 	switch {
-	case ts.Has(i, "from") && !ts.Has(i-1, "distinct"):
+	case ts.Has(i, "from"):
 		return fromClause, 1
 	case ts.Has(i, "where"):
 		return whereClause, 1
