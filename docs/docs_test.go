@@ -86,13 +86,15 @@ func TestModelTestIsPrintedAsItRuns(t *testing.T) {
 	}
 }
 
-func TestHomePageRepeatsFiguresOfTheReadme(t *testing.T) {
+func TestSummariesRepeatFiguresOfTheBenchmarks(t *testing.T) {
 	t.Parallel()
 	const figure = `([\d.,]+ (?:ms|MB))`
-	known := captures(t, figure, "README.md")
-	for _, one := range captures(t, figure, "site/home.md") {
-		if !slices.Contains(known, one) {
-			t.Errorf("site/home.md says %s, which README.md does not", one)
+	known := captures(t, figure, "docs/benchmarks.md")
+	for _, page := range []string{"README.md", "site/home.md"} {
+		for _, one := range captures(t, figure, page) {
+			if !slices.Contains(known, one) {
+				t.Errorf("%s says %s, which docs/benchmarks.md does not", page, one)
+			}
 		}
 	}
 }

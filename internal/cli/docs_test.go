@@ -25,12 +25,10 @@ const readmeEndpoint = "js/e2e/readme.test.ts runs it"
 var notRun = map[string]string{
 	"docs/internals/live-queries.md: change feed ------------------> old rows": "a diagram",
 
-	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080":                                        "packaging/module_test.go installs it, js/e2e/demo.test.ts runs it, and make test runs this test",
-	"README.md: go install ./cmd/tidewire                    # in the checkout; installs into $(go env GOPATH)/bin": "packaging/module_test.go and js/e2e/install do the same",
-	"README.md: env_file: .env": readmeEndpoint,
-	`README.md: printf '\nTIDEWIRE_KEY=%s\n' "$(openssl rand -hex 32)" >> .env`: readmeEndpoint,
-	"README.md: +import { liveEndpoints } from 'tidewire/endpoints'":            readmeEndpoint,
-	"README.md: +import { keepFresh } from 'tidewire/refetch'":                  readmeEndpoint,
+	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080": "packaging/module_test.go installs it, js/e2e/demo.test.ts runs it, and make test runs this test",
+	"README.md: tidewire init --live":                                        readmeEndpoint,
+	"README.md: +import { liveEndpoints } from 'tidewire/endpoints'":         readmeEndpoint,
+	"README.md: +import { keepFresh } from 'tidewire/refetch'":               readmeEndpoint,
 
 	"site/home.md: go run ./cmd/tidewire demo": "the README has the same command",
 	"docs/operations/install.md: sudo apt install ./dist/tidewire_0.1.0_linux_amd64.deb      # or: dnf install, with the rpm": "packaging/linux_test.go does the same",
@@ -50,7 +48,8 @@ var notRun = map[string]string{
 	"docs/guides/quickstart.md: tidewire dev":                                                                                               "make browser runs it",
 	"docs/guides/quickstart.md: <script type=\"module\">":                                                                                   "js/e2e/dev.test.ts runs it",
 	"docs/guides/quickstart.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                    "TestInitGuideAllowsMovesWithinATenant runs it",
-	"docs/operations/deploy.md: location / {":                                                                                               "js/e2e/stack.test.ts runs it",
+	"docs/operations/deploy.md: location /v1/ {":                                                                                            readmeEndpoint,
+	"docs/operations/deploy.md: location ~ ^/(metrics|healthz|readyz)$ { return 404; }":                                                     "js/e2e/stack.test.ts runs it",
 	"docs/operations/cluster.md: upstream tidewire {":                                                                                       "test/faults/balancers_linux_test.go runs it",
 	"docs/operations/cluster.md: global":                                                                                                    "test/faults/balancers_linux_test.go runs it",
 	"docs/reference/query-language.md: condition = condition OR condition | condition AND condition | NOT condition | ( condition ) | test": "a grammar",
@@ -184,8 +183,6 @@ const documented = `CREATE TABLE cards (id INTEGER PRIMARY KEY AUTOINCREMENT, bo
 	CREATE INDEX of_page ON page_updates (page_id); CREATE INDEX of_part ON part_updates (page_id, part);
 	CREATE TRIGGER page_updates_cascade AFTER DELETE ON pages BEGIN DELETE FROM page_updates WHERE page_id = old.id; END;
 	CREATE TRIGGER part_updates_cascade AFTER DELETE ON pages BEGIN DELETE FROM part_updates WHERE page_id = old.id; END;
-	CREATE TABLE note_edits (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, data BLOB); CREATE INDEX of_note ON note_edits (project_id);
-	CREATE TRIGGER note_edits_cascade AFTER DELETE ON projects BEGIN DELETE FROM note_edits WHERE project_id = old.id; END;
 	CREATE TABLE tasks (id INTEGER PRIMARY KEY, project_id INTEGER REFERENCES projects, parent_id INTEGER REFERENCES tasks, assignee_id TEXT, title TEXT, points INTEGER);
 	CREATE TABLE users (id TEXT PRIMARY KEY, name TEXT); CREATE TABLE comments (id INTEGER PRIMARY KEY, task_id INTEGER REFERENCES tasks, author_id TEXT);
 	CREATE TABLE labels (id INTEGER PRIMARY KEY, name TEXT, org TEXT); CREATE TABLE task_labels (task_id INTEGER REFERENCES tasks, label_id INTEGER, PRIMARY KEY (task_id, label_id));
@@ -433,11 +430,11 @@ func runShell(t *testing.T, script string, variables ...string) string {
 func TestTheReadmeWorksAsAWhole(t *testing.T) {
 	t.Parallel()
 	path, _ := sqliteFile(t, documented+`; INSERT INTO projects (id) VALUES (7);
-		INSERT INTO members (project_id, user_id) VALUES (7, 'ann'); INSERT INTO tasks (id, project_id) VALUES (1, 7)`)
-	var yaml string
+		INSERT INTO members (project_id, user_id) VALUES (7, 'ann'); INSERT INTO tasks (id, project_id, title) VALUES (1, 7, 'Ship it')`)
+	yaml := "database: sqlite:" + path + "\n"
 	for _, e := range in(t, "yaml") {
 		if e.page == "README.md" {
-			yaml += strings.ReplaceAll(e.text, "sqlite:app.db", "sqlite:"+path) + "\n"
+			yaml += e.text + "\n"
 		}
 	}
 	e := env{"JWT_SECRET": jwtSecret}
@@ -448,11 +445,6 @@ func TestTheReadmeWorksAsAWhole(t *testing.T) {
 			t.Fatal(err)
 		}
 		token = strings.TrimSpace(token)
-		status := runShell(t, `curl -s -o /dev/null -w '%{http_code}' -H "Authorization: Bearer $TOKEN" -H "Idempotency-Key: key-$$" \
-			-d '{"input":{"id":1,"title":"Ship it"}}' `+s.url+"/v1/mutations/renameTask", "TOKEN="+token)
-		if (status == "200") != allowed {
-			t.Errorf("%s: renameTask returned %s", user, status)
-		}
 		if _, _, err := tw(t, nil, "pub", "chat.7", "1", "--url", s.url, "--token", token); (err == nil) != allowed {
 			t.Errorf("%s: publishing returned %v", user, err)
 		}

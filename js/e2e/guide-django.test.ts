@@ -7,6 +7,7 @@ import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
 import { launch, record, troubles } from './browser.js'
 import { blocksOf, GuideApp } from './guide-app.js'
+import { PICTURES, SHARP, saveWindows } from './pictures.js'
 import { freePort } from './server.js'
 
 const repository = (path: string) => fileURLToPath(new URL(`../../${path}`, import.meta.url))
@@ -71,7 +72,7 @@ afterAll(async () => {
 })
 
 async function signIn(name: string): Promise<BrowserContext> {
-  const context = await browser.newContext({ baseURL: url })
+  const context = await browser.newContext({ baseURL: url, ...(PICTURES && SHARP) })
   const tab = await context.newPage()
   await tab.goto('/admin/')
   await tab.fill('#id_username', name)
@@ -127,6 +128,19 @@ it("another user's change appears, and a typed search stays", async () => {
   await shows(list, 'Mend nets', 'Buy sails')
   expect(await list.inputValue('#nav-filter')).toBe('tas')
   expect(list.problems).toEqual([])
+})
+
+it.runIf(PICTURES)('makes docs/live.png', async () => {
+  await save('Paint the hull')
+  await save('Buy rope')
+  const [form, list] = [await open(ann, `${LIST}add/`), await open(bob, LIST)]
+  await form.fill('#id_title', 'Mend the nets')
+  await submit(form)
+  for (const tab of [form, list]) {
+    await shows(tab, 'Mend the nets', 'Buy rope', 'Paint the hull')
+    await tab.setViewportSize({ width: 470, height: 470 })
+  }
+  await saveWindows(browser, 'live.png', { 'Ann adds a task': form, "Bob's list follows, without a reload": list })
 })
 
 it('a ticked row stays on its record', async () => {

@@ -53,7 +53,7 @@ beforeAll(async () => {
   const urls = `PUBLIC_URL=http://localhost:${port}\nWRONG_URL=http://127.0.0.1:${await freePort()}`
   appendFileSync(join(folder, '.env'), `${urls}\nDATABASE_URL=${postgres.url}`)
 
-  writeFileSync(join(folder, 'tidewire.yaml'), blocks('yaml').join(''))
+  writeFileSync(join(folder, 'tidewire.yaml'), blocks('yaml')[0] ?? '')
   const [addKey = '', dev = ''] = blocks('sh').join('').split('\n')
   execSync(addKey, { cwd: folder })
   tidewire = await app.start(`${dev} --no-open --port ${port}`, `http://127.0.0.1:${port}/readyz`)

@@ -19,9 +19,7 @@ entities:
 queries:
   - {name: board, entity: card, where: board_id = $board, order: position, guard: public}
   - {name: todos, entity: todo, guard: public}
-  - {name: tasks, entity: card, where: board_id = $project, guard: public}
 mutations:
-  - {name: renameTask, entity: card, update: {title: $title}, guard: public}
   - {name: renameCard, entity: card, update: {title: $title}, conflict: server-wins, guard: public}
   - {name: attach, steps: [{entity: card, key: {id: $card}, update: {title: $path}}], guard: public}
   - {name: createTodo, entity: todo, insert: {title: $title, done: $done}, guard: public}`
@@ -74,8 +72,6 @@ async function openBoard(client: Client) {
 }
 
 it('a declared mutation changes a card', async () => {
-  await run('../README.md', 'defineMutation', { given: { console: { log() {} } } })
-  await expect.poll(() => stored(1)).toBe('Ship it')
   await run('guides/mutations.md', 'client.mutate', { given: { client: connect() } })
   expect(await stored(12)).toBe('Ship it')
 })

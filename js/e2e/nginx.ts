@@ -6,13 +6,14 @@ import { inject } from 'vitest'
 import { freePort, until } from './server.js'
 import { documented } from './site.js'
 
-/** Returns the documented configuration for Tidewire at a URL. */
+/** Returns the documented configuration that forwards /v1/ to Tidewire at a URL. */
 export const proxyTo = (tidewire: string) =>
   documented('operations/deploy.md', 'proxy_pass').replace('http://127.0.0.1:8080', tidewire)
 
-/** Runs nginx with the documented configuration in front of Tidewire, and a site at /app/. */
+/** Runs nginx as documented for a host that is Tidewire's own, with a site at /app/. */
 export async function startNginx(tidewire: string, site: string) {
-  const locations = `${proxyTo(tidewire)}
+  const locations = `${proxyTo(tidewire).replace('location /v1/ ', 'location / ')}
+    ${documented('operations/deploy.md', 'return 404')}
     location /app/ { proxy_pass ${site}/; }
     location /dist/ { proxy_pass ${site}; }`
   return runNginx(locations, '/app/')

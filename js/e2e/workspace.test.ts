@@ -39,7 +39,7 @@ beforeAll(async () => {
 
   const [next, tidewire, database] = [await freePort(), await freePort(), await freePort()]
   const nginx = await runNginx(
-    `${proxyTo(`http://127.0.0.1:${tidewire}`).replace('location / ', 'location /v1/ ')}
+    `${proxyTo(`http://127.0.0.1:${tidewire}`)}
     error_log stderr crit;
     location = /ready { return 204; }
     location / { proxy_pass http://localhost:${next}; proxy_set_header Host $http_host; }`,

@@ -144,6 +144,24 @@ func TestHAProxyPassesClientsAndHidesMonitoring(t *testing.T) {
 	}
 }
 
+// HAProxy marks a node as down only after three checks. Until then, it has to pass that node's
+// requests to another.
+func TestHAProxyRetriesOnAnotherNode(t *testing.T) {
+	t.Parallel()
+	s, stopped := newServer(t, ""), newServer(t, "")
+	s.start()
+	defer s.signal(syscall.SIGKILL)
+	stopped.start()
+	front := printedHAProxy(t, [3]string{s.addr, s.addr, stopped.addr})
+	stopped.signal(syscall.SIGKILL)
+
+	for i := range 6 {
+		if got := statusOf(t, "GET", "http://"+front+"/v1/stats"); got != 200 {
+			t.Errorf("request %d = %d, want 200", i+1, got)
+		}
+	}
+}
+
 // busyUser has one page, on which it keeps writing a note and publishing a message. It waits until
 // each has come back, in its live query and its subscription.
 type busyUser struct {
