@@ -45,9 +45,8 @@ var notRun = map[string]string{
 	`docs/guides/webhooks.md: {"partition": 12, "epoch": "kq3x7a2m", "events": [`:                                                           "a request, as webhooks_test.go receives them",
 	"docs/operations/monitoring.md: go tool pprof -top heap.pprof":                                                                          "profiles_test.go sends the same requests",
 	`docs/operations/sqlite.md: drops=$(sqlite3 app.db "SELECT 'DROP TRIGGER ' || name || ';' FROM sqlite_master`:                           "storage/sqlite/guest_test.go runs the same statements",
-	"docs/guides/quickstart.md: tidewire dev":                                                                                               "make browser runs it",
-	"docs/guides/quickstart.md: <script type=\"module\">":                                                                                   "js/e2e/dev.test.ts runs it",
-	"docs/guides/quickstart.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                    "TestInitGuideAllowsMovesWithinATenant runs it",
+	"docs/reference/cli.md: <script type=\"module\">":                                                                                       "js/e2e/dev.test.ts runs it",
+	"docs/reference/cli.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                        "TestInitGuideAllowsMovesWithinATenant runs it",
 	"docs/operations/deploy.md: location /v1/ {":                                                                                            readmeEndpoint,
 	"docs/operations/deploy.md: location ~ ^/(metrics|healthz|readyz)$ { return 404; }":                                                     "js/e2e/stack.test.ts runs it",
 	"docs/operations/cluster.md: upstream tidewire {":                                                                                       "test/faults/balancers_linux_test.go runs it",
@@ -67,7 +66,7 @@ const schemaChanges = "docs/guides/schema-changes.md"
 
 // applicationGuides each change one application, and a test js/e2e/guide-*.test.ts follows it.
 var applicationGuides = []string{
-	"docs/guides/existing-app.md", "docs/guides/live-endpoints.md", "docs/guides/laravel.md",
+	"docs/guides/first-list.md", "docs/guides/live-endpoints.md", "docs/guides/laravel.md",
 	"docs/guides/django.md", "docs/guides/rails.md", "docs/guides/go-pages.md",
 }
 

@@ -100,7 +100,7 @@ func TestInitSuggestionsLetTeamsShareRows(t *testing.T) {
 
 func TestInitGuideAllowsMovesWithinATenant(t *testing.T) {
 	testenv.Heavy(t)
-	_, section, _ := strings.Cut(fileText("../../docs/guides/quickstart.md"), "## Allow moves")
+	_, section, _ := strings.Cut(fileText("../../docs/reference/cli.md"), "## Allow moves")
 	sameTenant := strings.Join(strings.Fields(strings.Split(section, "```")[1])[1:], " ")
 	withEachDatabase(t, teamSchema+"INSERT INTO projects (org_id) VALUES (1)", func(t *testing.T, url string, _ func(string)) {
 		config, _ := initProject(t, "--database", url)

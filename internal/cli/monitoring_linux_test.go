@@ -115,7 +115,7 @@ func TestBackupUnderLoadHasAllThatWasAcknowledged(t *testing.T) {
 	})
 	testenv.Eventually(t, "messages", func() bool { return acknowledged.Load() > 20 })
 	before := acknowledged.Load()
-	backup := exec.Command("sh", "-c", matchesIn("docs/operations/storage.md", "`(sqlite3 [^`]*copy.db[^`]*)`")[0])
+	backup := exec.Command("sh", "-c", matchesIn("docs/operations/deploy.md", "`(sqlite3 [^`]*copy.db[^`]*)`")[0])
 	backup.Dir = dir
 	if out, err := backup.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

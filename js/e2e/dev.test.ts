@@ -225,7 +225,7 @@ describe('tidewire dev', () => {
 
   it('the page in the documentation works from the disk', async () => {
     const dev = await Dev.start()
-    const [, html = ''] = /```html\n([^]*?)```/.exec(readFileSync(new URL('../../docs/guides/quickstart.md', import.meta.url), 'utf8')) ?? []
+    const [, html = ''] = /```html\n([^]*?)```/.exec(readFileSync(new URL('../../docs/reference/cli.md', import.meta.url), 'utf8')) ?? []
     const path = join(dev.folder, 'page.html')
     writeFileSync(path, html.replace('http://localhost:8080', dev.facts.address).replace('KEY', dev.facts.key))
     const own = await (await browser.newContext()).newPage()

@@ -1,4 +1,4 @@
-// Follows the guide "Add Tidewire to an existing application" in e2e/locked/existing-app.
+// Follows the guide "Declare your first list" in e2e/locked/existing-app.
 import { type ChildProcess, execSync, spawnSync } from 'node:child_process'
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,7 +23,7 @@ let tidewire: ChildProcess
 beforeAll(async () => {
   const [appPort, port] = [await freePort(), await freePort()]
   url = `http://localhost:${appPort}`
-  const blocks = blocksOf('existing-app', appPort, port)
+  const blocks = blocksOf('first-list', appPort, port)
 
   installLocked('existing-app', folder)
   unpackTidewire(folder, pack())

@@ -121,6 +121,6 @@ func (x *examination) referenceCollation(from, to *row.Table, key sqlinfo.Foreig
 	// INSERT OR REPLACE of one spelling would then delete the row with the other.
 	x.warn("REFERENCE_COLLATION", subject,
 		fmt.Sprintf("%s can match several rows of %s under %s, %s", subject, to.Table, loose[0], mixedUpKeys),
-		fmt.Sprintf(`give %s the collation of the key, as "References that ignore case" in docs/operations/sqlite.md describes; `+
+		fmt.Sprintf(`give %s the collation of the key, as "References that ignore case" in spec/databases.md describes; `+
 			"PRAGMA foreign_key_check lists the rows whose value is misspelled", strings.Join(columns, " and ")))
 }
