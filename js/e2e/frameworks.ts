@@ -1,5 +1,5 @@
-// Builds the samples in the guides' tabs into one script for each framework, with its compiler.
-import { readdirSync, readFileSync } from 'node:fs'
+// Builds the guides' components into one script for each framework, with its compiler.
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin, transformSync } from 'esbuild'
@@ -15,7 +15,6 @@ interface Framework {
 }
 
 const require = createRequire(import.meta.url)
-const GUIDES = new URL('../../docs/guides/', import.meta.url)
 
 export const FRAMEWORKS = {
   React: {
@@ -102,20 +101,37 @@ export const FRAMEWORKS = {
 
 export type FrameworkName = keyof typeof FRAMEWORKS
 
-/** Returns a framework's samples, by the name that the component has in React's tab. */
+/** The guide that prints each sample for React, by the name of its component. */
+const SAMPLES = {
+  Board: 'frameworks',
+  Cards: 'live-queries',
+  Chat: 'ai-chat',
+  Feed: 'pagination',
+  Page: 'documents',
+  Reply: 'ai-replies',
+  Room: 'channels',
+  SyncStatus: 'offline',
+  Title: 'offline',
+}
+
+/** Returns the first code block after a text in a file. */
+function blockAfter(path: string, text: string): string {
+  const [, rest = ''] = readFileSync(new URL(path, import.meta.url), 'utf8').split(text)
+  const code = /^```\w+\n(.*?)^```$/ms.exec(rest)?.[1]
+  if (!code) throw new Error(`${path} has no code after ${text}`)
+  return code
+}
+
+/** The manual has `Board` for every framework, and its other samples only for React. */
+function sampleOf(framework: FrameworkName, name: string, guide: string): string {
+  if (framework === 'React') return documented(`guides/${guide}.md`, `export function ${name}(`)
+  if (name === 'Board') return blockAfter(`../../docs/guides/${guide}.md`, `<summary>${framework}<`)
+  return blockAfter('fixtures/components.md', `## ${name} in ${framework}\n`)
+}
+
+/** Returns a framework's samples by name. */
 export function samplesOf(framework: FrameworkName): Record<string, string> {
-  const text = readdirSync(GUIDES)
-    .map((page) => readFileSync(new URL(page, GUIDES), 'utf8'))
-    .join('')
-  const groups = text.match(/(<details name="framework".*?<\/details>\n)+/gs) ?? []
-  const tab = new RegExp(`<summary>${framework}<.*?\`\`\`\\w+\n(.*?)\`\`\`\n`, 's')
-  const samples = groups.map((group) => {
-    const name = /export function (\w+)/.exec(group)?.[1]
-    const code = tab.exec(group)?.[1]
-    if (!code) throw new Error(`the sample ${name} has no tab for ${framework}`)
-    return [name, code]
-  })
-  return Object.fromEntries(samples)
+  return Object.fromEntries(Object.entries(SAMPLES).map(([name, guide]) => [name, sampleOf(framework, name, guide)]))
 }
 
 /** Bundles samples and the built package with `fixtures/samples.ts`. They can import `modules`. */

@@ -62,7 +62,7 @@ declare module 'expo-secure-store'
 function examples(): Map<string, string> {
   const found = new Map([[`${root}/js/e2e/docs.shared.ts`, SHARED]])
   const pages = readdirSync(`${root}/docs`, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md')).map((name) => `docs/${name}`)
-  for (const page of ['README.md', 'site/home.md', ...pages]) {
+  for (const page of ['README.md', 'site/home.md', 'js/e2e/fixtures/components.md', ...pages]) {
     const blocks = [...readFileSync(`${root}/${page}`, 'utf8').matchAll(/^```(tsx?)\n(.*?)^```$/gms)]
     blocks.forEach(([, language, code = ''], i) => {
       const imported = /^\/\/ (editor.ts|connect.ts|Tasks.tsx)/.exec(code)?.[1]
