@@ -61,6 +61,9 @@ const tutorial = "docs/guides/tutorial.md"
 // recipes has one application in all its blocks, which js/e2e/recipes.test.ts runs.
 const recipes = "docs/guides/recipes.md"
 
+// moreRecipes continues that application, so its blocks count as those of recipes.
+const moreRecipes = "examples/recipes/README.md"
+
 // schemaChanges has the steps of one application, which js/e2e/guide-schema-changes.test.ts takes.
 const schemaChanges = "docs/guides/schema-changes.md"
 
@@ -99,6 +102,9 @@ func examples(t *testing.T) (found []example) {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
+		}
+		if strings.HasSuffix(page, recipes) {
+			text = append(text, fileText("../../"+moreRecipes)...)
 		}
 		for _, m := range regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)\n *```$").FindAllStringSubmatch(string(text), -1) {
 			body := strings.ReplaceAll("\n"+m[3], "\n"+m[1], "\n")[1:] // the indent of a list

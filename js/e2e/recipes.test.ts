@@ -13,7 +13,9 @@ import { startPostgres } from './postgres.js'
 import { joinConfigs, query, runPrinted, servePrinted, write } from './printed.js'
 import { documented } from './site.js'
 
-const page = readFileSync(new URL('../../docs/guides/recipes.md', import.meta.url), 'utf8')
+const page = ['docs/guides/recipes.md', 'examples/recipes/README.md']
+  .map((path) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8'))
+  .join('')
 const blocks = (language: string) =>
   [...page.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'gms'))].map(([, code = '']) => code)
 
