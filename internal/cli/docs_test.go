@@ -43,7 +43,6 @@ var notRun = map[string]string{
 	`docs/guides/quickstart.md: -x-guard: &guard "false"`:                                                                                   "js/e2e/quickstart.test.ts does the same",
 	`docs/guides/quickstart.md: echo "VITE_TOKEN=$(tidewire token --subject 1 --ttl 24h)" >> .env.local`:                                    "js/e2e/quickstart.test.ts does the same",
 	`docs/guides/webhooks.md: {"partition": 12, "epoch": "kq3x7a2m", "events": [`:                                                           "a request, as webhooks_test.go receives them",
-	"docs/operations/monitoring.md: go tool pprof -top heap.pprof":                                                                          "profiles_test.go sends the same requests",
 	`docs/operations/sqlite.md: drops=$(sqlite3 app.db "SELECT 'DROP TRIGGER ' || name || ';' FROM sqlite_master`:                           "storage/sqlite/guest_test.go runs the same statements",
 	"docs/reference/cli.md: <script type=\"module\">":                                                                                       "js/e2e/dev.test.ts runs it",
 	"docs/reference/cli.md: AND project_id IN (SELECT id FROM projects WHERE org_id IN (SELECT org_id FROM projects":                        "TestInitGuideAllowsMovesWithinATenant runs it",

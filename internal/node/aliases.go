@@ -141,7 +141,7 @@ type Mutation = mutations.Mutation
 // details.
 type Write = write.Definition
 
-// Input declares one input of a [Mutation]: see docs/reference/mutations.md#input.
+// Input declares one input of a [Mutation]: see docs/guides/mutations.md#validate-input.
 type Input = inputs.Field
 
 // Bounds are the inclusive Min and Max of an [Input]. Each is a number, or nil for none.

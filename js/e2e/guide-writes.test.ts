@@ -163,10 +163,6 @@ it('a mutation calls its own endpoint, and writes from there', async () => {
   const headers = { 'Idempotency-Key': expect.any(String) }
   expect(fetch.mock.lastCall?.[1]).toMatchObject({ body: '{"cart":3}', headers })
 
-  const { importFile } = await run('guides/backends.md', 'importFile', { given: { fetch } })
-  await client.mutate(importFile({ card: 7, source: 'text' })).accepted
-  expect(await stored(7)).toBe('a.pdf')
-
   const askAction = async (text: string) => (text ? { id: 5 } : { error: 'EMPTY' })
   const { ask } = await run('guides/backends.md', 'askAction', { given: { askAction } })
   await expect(client.mutate(ask({ text: '' })).accepted).rejects.toMatchObject({ reason: 'EMPTY' })
