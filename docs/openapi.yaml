@@ -5,7 +5,7 @@ info:
   summary: What backends and operators call on a Tidewire node.
   description: >
     Bodies are JSON. Errors are problem documents (RFC 9457) with a stable `code`; docs/reference/errors.md lists
-    all. A backend authenticates with `Authorization: Bearer KEY`. spec/protocol.md and docs/libraries/go-ws.md
+    all. A backend authenticates with `Authorization: Bearer KEY`. spec/protocol.md and ws/README.md
     describe the two WebSocket paths.
   license: {name: MIT, identifier: MIT}
 paths:

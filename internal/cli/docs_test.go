@@ -80,10 +80,10 @@ type example struct{ page, language, text string }
 
 func (e example) String() string { return e.page + ": " + strings.SplitN(e.text, "\n", 2)[0] }
 
-// manual returns the paths of the README, the site's home page and the pages in docs.
+// manual returns the paths of two READMEs, the site's home page and the pages in docs.
 func manual(t *testing.T) []string {
 	t.Helper()
-	pages := []string{"../../README.md", "../../" + homePage}
+	pages := []string{"../../README.md", "../../ws/README.md", "../../" + homePage}
 	for _, pattern := range []string{"../../docs/*.md", "../../docs/*/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {

@@ -13,10 +13,11 @@ import { documented } from './site.js'
 
 const KEY = 'backend-key-0123456789abcdef'
 const recipe = (text: string) => documented('guides/recipes.md', text)
+const further = (text: string) => documented('../examples/recipes/README.md', text)
 
 it('exchanges only a link that lasts for a token, which shows its ticket', async () => {
   const database = join(mkdtempSync(join(inject('folder'), 'token-')), 'app.db')
-  const tables = recipe('CREATE TABLE orgs') + recipe('CREATE TABLE share_links').replace('timestamptz', 'text')
+  const tables = recipe('CREATE TABLE orgs') + further('CREATE TABLE share_links').replace('timestamptz', 'text')
   const rows = `INSERT INTO orgs VALUES ('a', 'A');
     INSERT INTO members (org_id, user_id, role) VALUES ('a', 'ann', 'editor');
     INSERT INTO tickets (id, org_id, title) VALUES ('1', 'a', 'Printer'), ('2', 'a', 'Screen');
@@ -26,10 +27,10 @@ it('exchanges only a link that lasts for a token, which shows its ticket', async
   const server = await DemoServer.start(`database: sqlite:${database}
 auth: {jwt: {secret: ${SECRET}}, optional_claims: [link]}
 backend_keys: [{name: app, key: ${KEY}}]
-${joinConfigs(recipe('name: hasRole'), recipe('$actor.link'))}`)
+${joinConfigs(recipe('name: hasRole'), further('$actor.link'))}`)
   onTestFinished(() => server.stop())
   const env = { TIDEWIRE_URL: server.url, TIDEWIRE_KEY: KEY, JWT_SECRET: SECRET }
-  const { tokenOf } = await runPrinted(recipe('SignJWT'), { given: { process: { env } }, modules: { jose } })
+  const { tokenOf } = await runPrinted(further('SignJWT'), { given: { process: { env } }, modules: { jose } })
 
   expect([await tokenOf('over'), await tokenOf('unknown')]).toEqual([null, null])
   const token = await tokenOf('open')

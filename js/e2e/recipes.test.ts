@@ -573,7 +573,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the recipes on %s', (engine) => {
   })
 
   it("gives an agent's tool the rights of its user", async () => {
-    const { toolsOf } = await runPrinted(documented('guides/recipes.md', 'toolsOf'), {
+    const { toolsOf } = await runPrinted(documented('../examples/recipes/README.md', 'toolsOf'), {
       given: { process: { env: { TIDEWIRE_URL: app.url, TIDEWIRE_KEY: app.key } } },
       modules: { ai },
     })

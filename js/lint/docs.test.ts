@@ -55,14 +55,24 @@ declare module '@react-native-async-storage/async-storage'
 declare module 'expo-secure-store'
 `
 
+/** The pages outside docs whose examples are checked. */
+const OTHER_PAGES = [
+  'README.md',
+  'site/home.md',
+  'ackbus/README.md',
+  'examples/recipes/README.md',
+  'js/src/crosstab/README.md',
+  'js/e2e/fixtures/components.md',
+]
+
 /**
- * The examples in TypeScript of the README, the site's home page and the pages in docs, by their
- * name as a file. The names are in e2e, from where all packages can be imported.
+ * The examples in TypeScript of the pages in docs and of `OTHER_PAGES`, by their name as a file.
+ * The names are in e2e, from where all packages can be imported.
  */
 function examples(): Map<string, string> {
   const found = new Map([[`${root}/js/e2e/docs.shared.ts`, SHARED]])
   const pages = readdirSync(`${root}/docs`, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md')).map((name) => `docs/${name}`)
-  for (const page of ['README.md', 'site/home.md', 'js/e2e/fixtures/components.md', ...pages]) {
+  for (const page of [...OTHER_PAGES, ...pages]) {
     const blocks = [...readFileSync(`${root}/${page}`, 'utf8').matchAll(/^```(tsx?)\n(.*?)^```$/gms)]
     blocks.forEach(([, language, code = ''], i) => {
       const imported = /^\/\/ (editor.ts|connect.ts|Tasks.tsx)/.exec(code)?.[1]

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { CrossTabDataBus, preload } from '../../src/crosstab/index.js'
 import { createTestCluster } from '../../src/testing/index.js'
 // Shows X23.
-it('the example to which docs/libraries/crosstab.md links', async () => {
+it('the example to which src/crosstab/README.md links', async () => {
   await preload()
   const cluster = createTestCluster({ seed: 7 })
   const [a, b] = [cluster.tab(), cluster.tab()]
