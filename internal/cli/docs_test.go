@@ -25,10 +25,10 @@ const readmeEndpoint = "js/e2e/readme.test.ts runs it"
 var notRun = map[string]string{
 	"docs/internals/live-queries.md: change feed ------------------> old rows": "a diagram",
 
-	"README.md: go run ./cmd/tidewire demo     # open http://localhost:8080": "packaging/module_test.go installs it, js/e2e/demo.test.ts runs it, and make test runs this test",
-	"README.md: tidewire init --live":                                        readmeEndpoint,
-	"README.md: +import { liveEndpoints } from 'tidewire/endpoints'":         readmeEndpoint,
-	"README.md: +import { keepFresh } from 'tidewire/refetch'":               readmeEndpoint,
+	"README.md: go run ./cmd/tidewire demo     # needs Go 1.27; open http://localhost:8080": "packaging/module_test.go installs it, js/e2e/demo.test.ts runs it, and make test runs this test",
+	"README.md: tidewire init --live":                                readmeEndpoint,
+	"README.md: +import { liveEndpoints } from 'tidewire/endpoints'": readmeEndpoint,
+	"README.md: +import { keepFresh } from 'tidewire/refetch'":       readmeEndpoint,
 
 	"site/home.md: go run ./cmd/tidewire demo": "the README has the same command",
 	"docs/operations/install.md: sudo apt install ./dist/tidewire_0.1.0_linux_amd64.deb      # or: dnf install, with the rpm": "packaging/linux_test.go does the same",

@@ -48,7 +48,11 @@ const PROGRAMS = [
       'workspace',
     ],
   },
-  { name: 'nginx', installed: inPath('nginx'), files: ['events', 'fallback', 'readme', 'sessions', 'stack', 'workspace'] },
+  {
+    name: 'nginx',
+    installed: inPath('nginx'),
+    files: ['events', 'fallback', 'readme', 'sessions', 'stack', 'workspace'],
+  },
   { name: 'php', installed: inPath('php'), files: ['dev', 'backend-languages'] },
   { name: 'composer', installed: inPath('composer'), files: ['guide-laravel'] },
   { name: 'Laravel', installed: existsSync('/usr/share/php/Illuminate/autoload.php'), files: ['guide-laravel'] },
