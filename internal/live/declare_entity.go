@@ -46,8 +46,12 @@ type EntityRule struct{ Key, Condition string }
 // Rules returns all conditions that an entity can have, including the empty ones.
 func (en Entity) Rules() []EntityRule {
 	return []EntityRule{
-		{"write", en.Write}, {"insert", en.Insert}, {"update", en.Update},
-		{"update_check", en.UpdateCheck}, {"delete", en.Delete}, {"visible", en.Visible},
+		{"write", en.Write},
+		{"insert", en.Insert},
+		{"update", en.Update},
+		{"update_check", en.UpdateCheck},
+		{"delete", en.Delete},
+		{"visible", en.Visible},
 	}
 }
 
