@@ -53,3 +53,26 @@ func TestProgramIsRefusedWhatDoesNotFitItsDatabase(t *testing.T) {
 		}
 	}
 }
+
+// A query that is declared after the verdict is compiled when it is first used.
+func TestLateQueryWithAnAmbiguousIncludeIsRefused(t *testing.T) {
+	t.Parallel()
+	db := app.NewDatabase(t, app.SQLite)
+	db.Exec("CREATE TABLE notes (id integer PRIMARY KEY, team_id integer); CREATE TABLE tags (id integer PRIMARY KEY, team_id integer)")
+	node := app.NewNode(t, tidewire.Options{Database: db.Open(app.OpenOptions{})}, func(n *tidewire.Node) error {
+		return errors.Join(
+			n.Entity(tidewire.Entity{Name: "note", From: "notes", Visible: "TRUE"}),
+			n.Entity(tidewire.Entity{Name: "tag", From: "tags", Visible: "TRUE"}),
+		)
+	})
+	if _, err := node.Can(t.Context(), tidewire.Actor{}, "read", "note", 1); err != nil { // It awaits the verdict.
+		t.Fatal(err)
+	}
+	def := query.Definition{Name: "notes", Include: map[string]query.Include{"tag": {One: "tag", By: "team_id"}}}
+	if err := node.Query(tidewire.Query{Definition: def, Entity: "note", Guard: tidewire.Public}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := node.CompiledQuery(t.Context(), "notes"); !strings.Contains(fmt.Sprint(err), "both tables have the column") {
+		t.Errorf("got %v, want a refusal of the include", err)
+	}
+}
