@@ -34,11 +34,26 @@ afterAll(async () => {
 })
 
 const shows = (page: Page, selector: string) => expect.poll(() => page.locator(selector).allTextContents(), PATIENT)
+const holds = (page: Page, label: string) =>
+  expect.poll(() => page.getByLabel(label, { exact: true }).inputValue(), PATIENT)
+const press = (page: Page, name: string) => page.getByRole('button', { name, exact: true }).click()
+const SAVED = ['Connected · nothing to save']
 const TOP = '.issues a:first-child'
 
 async function enter(page: Page, label: string, text: string): Promise<void> {
   await page.getByLabel(label).fill(text)
   await page.keyboard.press('Enter')
+}
+
+/** Saves a screen at both widths, and checks that it is accessible and fits. */
+async function lookAt(page: Page, name: string): Promise<void> {
+  await page.evaluate(readFileSync(new URL('node_modules/axe-core/axe.min.js', import.meta.url), 'utf8'))
+  for (const width of [400, 1280]) {
+    await page.setViewportSize({ width, height: 760 })
+    await screenshot(page, { path: join(screenshotFolder('tracker'), `${name}-${width}.png`) })
+    expect(await page.evaluate(async () => (await axe.run()).violations)).toEqual([])
+    expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(width)
+  }
 }
 
 /** Everything that a page has in IndexedDB, as one text. */
@@ -67,10 +82,20 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
   })
 
   async function signIn(name: string, query = ''): Promise<Page> {
-    const page = await browser.newPage({ viewport: { width: 1280, height: 760 } })
-    onTestFinished(() => page.close())
-    page.setDefaultTimeout(PATIENT.timeout)
+    const context = await browser.newContext({ viewport: { width: 1280, height: 760 } })
+    onTestFinished(() => context.close())
+    context.setDefaultTimeout(PATIENT.timeout)
+    const page = await context.newPage()
     await page.goto(`${site.resolvedUrls?.local[0]}${query}`)
+    await page.getByRole('button', { name }).click()
+    await page.waitForSelector(TOP)
+    return page
+  }
+
+  /** Opens the address of a page in another tab of the same browser. */
+  async function secondTab(first: Page, name: string): Promise<Page> {
+    const page = await first.context().newPage()
+    await page.goto(first.url())
     await page.getByRole('button', { name }).click()
     await page.waitForSelector(TOP)
     return page
@@ -158,7 +183,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     await shows(lead, '.issues').toEqual(['No issues'])
     await lead.getByRole('checkbox', { name: 'Support' }).click()
     await support.getByRole('link', { name: 'Launch' }).click()
-    await shows(lead, 'footer').toEqual(['Connected · nothing to save'])
+    await shows(lead, 'footer').toEqual(SAVED)
 
     await lead.context().setOffline(true)
     await enter(lead, 'New issue', 'Write the notes')
@@ -174,7 +199,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     await support.getByLabel('unread').click()
     await shows(support, 'article p').toEqual(['<b>Today?</b>'])
     await shows(support, '.issues .dot').toEqual([])
-    for (const page of [lead, support]) await shows(page, 'footer').toEqual(['Connected · nothing to save'])
+    for (const page of [lead, support]) await shows(page, 'footer').toEqual(SAVED)
     await lead.getByRole('checkbox', { name: 'Support' }).click()
     await shows(support, 'nav a, .issues a, article').toEqual(['Website'])
   })
@@ -204,23 +229,136 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     }
     await mine.field.blur()
     const title = await mine.page.locator('aside').getByLabel('Title').inputValue()
-    await shows(mine.page, 'footer p').toEqual([expect.stringContaining(`A change to “${title}” was rejected`)])
+    await shows(mine.page, '.rejected > p').toEqual([expect.stringContaining(`“${title}”`)])
+    await shows(mine.page, '.rejected blockquote').toEqual(['Mine', 'Theirs'])
     await mine.stored().toBe('Theirs')
-    await mine.page.getByRole('button', { name: 'Try again' }).click()
+
+    // What would be replaced includes the user's own later edits.
+    await mine.field.fill('Theirs, and later')
+    await shows(mine.page, '.rejected blockquote').toEqual(['Mine', 'Theirs, and later'])
+    await press(mine.page, 'Replace the current text with mine')
     await mine.stored().toBe('Mine')
+    await shows(mine.page, 'footer').toEqual(SAVED)
+  })
+
+  it('keeps both paragraphs when two users append to a description', async () => {
+    const [mine, theirs] = [await describing('lead', '99990'), await describing('developer', '99990')]
+    await mine.field.fill('Seen in build 99990.\nMine')
+    await theirs.field.fill('Seen in build 99990.\nTheirs')
+    await theirs.field.blur()
+    await theirs.stored().toContain('Theirs')
+    await mine.field.blur()
+    await shows(mine.page, '.rejected blockquote').toEqual([
+      'Seen in build 99990.\nMine',
+      'Seen in build 99990.\nTheirs',
+    ])
+    await lookAt(mine.page, 'conflict')
+    await press(mine.page, 'Add mine to the current text')
+    await mine.stored().toBe('Seen in build 99990.\nTheirs\n\nMine')
+  })
+
+  it('keeps a half-typed comment, issue and project, and counts them as unsaved', async () => {
+    const { page } = await describing('lead', '99987')
+    const fields = ['New comment', 'New issue', 'New project']
+    for (const label of fields) await page.getByLabel(label).fill(`Half a ${label}`)
+    await shows(page, 'footer summary').toEqual(['3 drafts'])
+    await shows(page, 'footer').toEqual([expect.stringMatching(/^Connected · 3 unsaved/)])
+    await page.click('.issues a[href$="/99984"]')
+    await holds(page, 'New comment').toBe('')
+    await page.reload()
+    await page.click('footer summary')
+    await lookAt(page, 'drafts')
+    await page.getByRole('link', { name: 'New comment' }).click()
+    for (const label of fields) await holds(page, label).toBe(`Half a ${label}`)
+    await page.getByLabel('New comment').press('Enter')
+    await shows(page, 'article p').toContain('Half a New comment')
+    for (const _ of fields.slice(1)) await page.getByRole('button', { name: 'Discard' }).first().click()
+    await shows(page, 'footer').toEqual(SAVED)
+  })
+
+  it('leaves a draft to the tab that is typing it, and keeps it when that tab closes', async () => {
+    const { page, field, stored } = await describing('lead', '99981')
+    await field.fill('The first half')
+    const second = await secondTab(page, 'lead')
+    await holds(second, 'Description').toBe('The first half')
+    await second.getByLabel('Priority', { exact: true }).selectOption('Urgent')
+    await shows(second, 'footer').toEqual([expect.stringMatching(/^Connected · 1 unsaved/)])
+    await stored().toBe('Seen in build 99981.')
+    await field.fill('The first half, and the rest')
+    await field.blur()
+    await stored().toBe('The first half, and the rest')
+    for (const tab of [page, second]) await shows(tab, 'footer').toEqual(SAVED)
+
+    await field.fill('Before closing')
+    await holds(second, 'Description').toBe('Before closing')
+    await page.close()
+    await lookAt(second, 'unsaved')
+    await press(second, 'Save')
+    await stored().toBe('Before closing')
+  })
+
+  it("keeps a description's last line break, and a title on one line", async () => {
+    const { page, field } = await describing('lead', '99978')
+    await field.fill('A line\n')
+    await field.blur()
+    await shows(page, 'footer').toEqual(SAVED)
+    expect.soft(await field.inputValue()).toBe('A line\n')
+    await page.locator('aside').getByLabel('Title').fill('One\nline')
+    await page.keyboard.press('Enter')
+    await holds(page, 'Title').toBe('One line')
+    await shows(page, 'footer').toEqual(SAVED)
+  })
+
+  it('reports no rejection of a change that a colleague has made too', async () => {
+    const [mine, theirs] = [await describing('lead', '99969'), await describing('developer', '99969')]
+    await shows(mine.page, 'aside .label.tint').toEqual(['design'])
+    await mine.page.context().setOffline(true)
+    for (const { page } of [mine, theirs]) for (const name of ['bug', 'design', 'Close issue']) await press(page, name)
+    await shows(theirs.page, 'footer').toEqual(SAVED)
+    await mine.page.context().setOffline(false)
+    await shows(mine.page, 'footer').toEqual(SAVED)
+  })
+
+  it("shows the text of a removed member's rejected writes, and no id", async () => {
+    const [lead, tester] = [await signIn('lead'), await signIn('tester')]
+    await enter(lead, 'New project', 'Private')
+    await shows(lead, 'h1').toEqual(['Private'])
+    await lead.getByRole('checkbox', { name: 'QA tester' }).click()
+    await enter(lead, 'New issue', 'A secret')
+    await tester.getByRole('link', { name: 'Private' }).click()
+    await tester.getByRole('link', { name: 'A secret' }).click()
+    await tester.getByLabel('New comment').waitFor()
+    await tester.context().setOffline(true)
+    await enter(tester, 'New comment', 'Too late')
+    await lead.getByRole('checkbox', { name: 'QA tester' }).click()
+    await shows(lead, 'footer').toEqual(SAVED)
+    await tester.context().setOffline(false)
+    await shows(tester, 'footer p').toEqual([expect.stringContaining('an issue that is not available')])
+    await shows(tester, '.rejected blockquote').toEqual(['Too late'])
+    await lookAt(tester, 'rejected')
+  })
+
+  it('leaves room for a title beside three labels on a phone', async () => {
+    const { page } = await describing('lead', '99972')
+    for (const name of ['design', 'performance', 'customer']) await press(page, name)
+    await page.click('aside a')
+    await lookAt(page, 'labels')
+    await page.setViewportSize({ width: 400, height: 760 })
+    const title = await page.locator('.issues a[href$="/99972"] .title').boundingBox()
+    expect(title?.width).toBeGreaterThan(200)
   })
 
   it('saves a draft whose field has the cursor when the user reloads or goes back', async () => {
     const { page, field, stored } = await describing('lead', '99993')
     await field.fill('Before a reload')
-    await shows(page, 'footer').toEqual(['Connected · 1 unsaved'])
+    await shows(page, 'footer').toEqual([expect.stringMatching(/^Connected · 1 unsaved/)])
     await page.reload()
     await stored().toBe('Before a reload')
     await expect.poll(() => field.inputValue(), PATIENT).toBe('Before a reload')
     await field.fill('Before going back')
     await page.goBack()
     await stored().toBe('Before going back')
-    await shows(page, 'footer').toEqual(['Connected · nothing to save'])
+    await shows(page, 'footer').toEqual(SAVED)
   })
 
   it('adds and removes labels offline, on an issue that was not opened before', async () => {
@@ -238,7 +376,7 @@ describe.each(['SQLite', 'PostgreSQL'])('the tracker on %s', { timeout: SLOW }, 
     await shows(page, `${issue} .label`).toEqual(labels)
     await shows(other, `${issue} .label`).toEqual(['design'])
     await page.context().setOffline(false)
-    await shows(page, 'footer').toEqual(['Connected · nothing to save'])
+    await shows(page, 'footer').toEqual(SAVED)
     for (const tab of [page, other]) await shows(tab, `${issue} .label`).toEqual(labels)
   })
 

@@ -6,7 +6,6 @@ import { client, me } from './session'
 import {
   addComment,
   addTag,
-  editIssue,
   type IssueRow,
   issue,
   type LabelsRow,
@@ -15,6 +14,7 @@ import {
   removeTag,
   users,
 } from './tidewire.gen'
+import { editIssue } from './writes'
 
 type Context = { project: ProjectsRow; labels: readonly LabelsRow[] }
 
@@ -95,7 +95,7 @@ function Fields({ row, project, labels }: Context & { row: IssueRow }) {
   )
 }
 
-function Thread({ row: { id, comments, visit }, partial }: { row: IssueRow; partial: boolean }) {
+function Thread({ row: { id, project_id, comments, visit }, partial }: { row: IssueRow; partial: boolean }) {
   const seen = Number(comments.filter(({ author_id }) => author_id !== me).at(-1)?.created ?? 0)
   // biome-ignore lint/correctness/useExhaustiveDependencies: a rollback must not repeat the write
   useEffect(() => {
@@ -114,7 +114,11 @@ function Thread({ row: { id, comments, visit }, partial }: { row: IssueRow; part
           <p>{comment.body}</p>
         </article>
       ))}
-      <Create label="New comment" onCreate={(body) => client.mutate(addComment({ id: local.id(), issue: id, body }))} />
+      <Create
+        label="New comment"
+        page={`#/${project_id}/${id}`}
+        onCreate={(body) => client.mutate(addComment({ id: local.id(), issue: id, body }))}
+      />
     </>
   )
 }

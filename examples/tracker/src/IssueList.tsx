@@ -63,7 +63,7 @@ export function IssueList({ project, selected }: { project: ProjectsRow; selecte
         />
       </header>
       <FilterBar view={view} />
-      <Create label="New issue" onCreate={create} />
+      <Create label="New issue" page={`#/${project.id}`} onCreate={create} />
       <div
         className="issues"
         data-previous={page.previous}

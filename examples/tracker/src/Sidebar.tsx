@@ -31,7 +31,7 @@ export function Sidebar({ projects, current }: { projects: readonly ProjectsRow[
           {name}
         </a>
       ))}
-      <Create label="New project" onCreate={create} />
+      <Create label="New project" page="#/" onCreate={create} />
       {current && <h2>Members</h2>}
       {current &&
         everybody.map((user) => {

@@ -1,39 +1,45 @@
-import { useConnection, useLiveQuery, useOutbox } from 'tidewire/react'
-import { useDraft } from './draft'
-import { issue } from './tidewire.gen'
+import { useEffect } from 'react'
+import { useConnection, useOutbox } from 'tidewire/react'
+import { setDraft, useDrafts } from './draft'
+import { Rejected } from './Rejected'
+import { isHarmless } from './writes'
 
-function IssueName({ id, title }: { id: string; title: string | undefined }) {
-  const { rows } = useLiveQuery(issue({ id }))
-  return <> to “{rows[0]?.title ?? title ?? id}”</>
-}
-
-/** Names the issue that a write concerns, if there is one. */
-function Subject({ name, input }: { name: string; input: unknown }) {
-  const fields = input as Partial<Record<'id' | 'issue' | 'issue_id' | 'title', string>>
-  const id = name === 'createIssue' || name === 'editIssue' ? fields.id : (fields.issue ?? fields.issue_id)
-  return id ? <IssueName id={id} title={fields.title} /> : null
+/** Leads back to each draft. One whose field is gone can still be copied from here. */
+function Drafts() {
+  const drafts = useDrafts()
+  if (drafts.size === 0) return null
+  return (
+    <details>
+      <summary>{drafts.size === 1 ? '1 draft' : `${drafts.size} drafts`}</summary>
+      {[...drafts].map(([field, { label, page, text }]) => (
+        <div key={field} className="controls">
+          <a href={page}>{label}</a>
+          <blockquote>{text}</blockquote>
+          <button type="button" onClick={() => setDraft(field, null)}>
+            Discard
+          </button>
+        </div>
+      ))}
+    </details>
+  )
 }
 
 export function SyncStatus() {
   const { status } = useConnection()
   const { pending, failed } = useOutbox()
-  const unsaved = pending.length + (useDraft() ? 1 : 0)
+  useEffect(() => {
+    for (const write of failed.filter(isHarmless)) write.discard()
+  }, [failed])
+  const rejected = failed.filter((write) => !isHarmless(write))
+  const unsaved = pending.length + rejected.length + useDrafts().size
   return (
-    <footer aria-live="polite">
-      {status === 'connected' ? 'Connected' : 'Offline'} · {unsaved ? `${unsaved} unsaved` : 'nothing to save'}
-      {failed.map(({ key, name, input, error, retry, discard }) => (
-        <p key={key} className="controls">
-          <span>
-            A change
-            <Subject name={name} input={input} /> was rejected: {error.message}
-          </span>
-          <button type="button" onClick={() => retry()}>
-            Try again
-          </button>
-          <button type="button" onClick={discard}>
-            Discard
-          </button>
-        </p>
+    <footer>
+      <span aria-live="polite">
+        {status === 'connected' ? 'Connected' : 'Offline'} · {unsaved ? `${unsaved} unsaved` : 'nothing to save'}
+      </span>
+      <Drafts />
+      {rejected.map((write) => (
+        <Rejected key={write.key} write={write} />
       ))}
     </footer>
   )

@@ -1,42 +1,78 @@
+// Typed text that is not in the outbox yet. Each field has one draft in localStorage, so the draft
+// outlives the page, and all tabs of an account show and continue the same text.
 import { useSyncExternalStore } from 'react'
 import { basedOn } from 'tidewire'
 import { client, me } from './session'
-import { editIssue, type IssueRow } from './tidewire.gen'
+import { editIssue } from './writes'
 
-/** The text in the field that has the cursor. It is stored, so that it outlives the page. */
+export type TextColumn = 'title' | 'body'
+
 export interface Draft {
-  /** The issue as it was when the user began to type. */
-  readonly row: Pick<IssueRow, 'id' | 'title' | 'body'>
-  readonly column: 'title' | 'body'
+  /** The label of the field. */
+  readonly label: string
+  /** The page that has the field, as the hash of a URL. */
+  readonly page: string
   readonly text: string
+  /** For an issue's title or description: what that was when the user began to type. */
+  readonly base?: { readonly id: string; readonly column: TextColumn; readonly text: string }
 }
 
-const KEY = `draft of ${me}`
+const PREFIX = `draft of ${me}: `
+/** This key of sessionStorage names the field that is being edited in this tab. */
+const EDITING = `editing as ${me}`
+
 const listeners = new Set<() => void>()
-let draft: Draft | null = JSON.parse(localStorage.getItem(KEY) ?? 'null')
+let drafts = readDrafts()
+
+function readDrafts(): ReadonlyMap<string, Draft> {
+  const stored = Object.entries(localStorage).filter(([key]) => key.startsWith(PREFIX))
+  return new Map(stored.sort().map(([key, json]) => [key.slice(PREFIX.length), JSON.parse(json)]))
+}
+
+function refresh(): void {
+  drafts = readDrafts()
+  for (const listener of listeners) listener()
+}
+
+addEventListener('storage', refresh)
 
 function subscribe(listener: () => void) {
   listeners.add(listener)
   return () => listeners.delete(listener)
 }
 
-export const useDraft = () => useSyncExternalStore(subscribe, () => draft)
+/** Returns the account's drafts by the names of their fields. */
+export const useDrafts = () => useSyncExternalStore(subscribe, () => drafts)
 
-export function setDraft(next: Draft | null): void {
-  draft = next
-  if (next) localStorage.setItem(KEY, JSON.stringify(next))
-  else localStorage.removeItem(KEY)
-  for (const listener of listeners) listener()
+export function setDraft(field: string, draft: Draft | null): void {
+  if (draft) localStorage.setItem(PREFIX + field, JSON.stringify(draft))
+  else localStorage.removeItem(PREFIX + field)
+  refresh()
 }
 
-/** Moves the draft to the outbox. If a colleague has changed the text since, it is a conflict. */
-export function saveDraft(): void {
-  if (!draft) return
-  const { row, column } = draft
-  const text = draft.text.trim()
+/** Returns the name of the field for an issue's title or description. */
+export const fieldOf = (issue: string, column: TextColumn) => `${column} ${issue}`
+
+/** Moves an edit to the outbox. If a colleague has changed the text since, it is a conflict. */
+export function saveDraft(field: string): void {
+  const draft = drafts.get(field)
+  if (!draft?.base) return
+  const { id, column, text: before } = draft.base
+  const text = column === 'title' ? draft.text.trim() : draft.text
   const isValid = text !== '' || column === 'body'
-  if (isValid && text !== row[column]) {
-    client.mutate(basedOn(row, editIssue({ id: row.id, [column]: text })))
+  if (isValid && text !== before) {
+    client.mutate(basedOn({ id, [column]: before }, editIssue({ id, [column]: text })))
   }
-  setDraft(null)
+  setDraft(field, null)
+}
+
+export const isEditing = (field: string) => sessionStorage.getItem(EDITING) === field
+
+export const startEditing = (field: string) => sessionStorage.setItem(EDITING, field)
+
+/** Saves what was typed in this tab, also before a reload. Another tab's draft may be half done. */
+export function finishEditing(): void {
+  const field = sessionStorage.getItem(EDITING)
+  sessionStorage.removeItem(EDITING)
+  if (field) saveDraft(field)
 }

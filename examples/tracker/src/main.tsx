@@ -1,7 +1,7 @@
 import { StrictMode, useSyncExternalStore } from 'react'
 import { createRoot } from 'react-dom/client'
 import { useLiveQuery } from 'tidewire/react'
-import { saveDraft } from './draft'
+import { finishEditing } from './draft'
 import { Issue } from './Issue'
 import { IssueList } from './IssueList'
 import { Sidebar } from './Sidebar'
@@ -49,7 +49,7 @@ function SignIn() {
   )
 }
 
-// An earlier page may have closed while its user was typing.
-saveDraft()
+// This tab may have been reloaded while its user was typing.
+finishEditing()
 
 createRoot(document.getElementById('app') as Element).render(<StrictMode>{me ? <App /> : <SignIn />}</StrictMode>)
