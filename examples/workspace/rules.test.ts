@@ -41,23 +41,26 @@ await app.sql(`INSERT INTO users (id, name, email)
   VALUES ('ann', 'Ann', 'ann@example.com'), ('bob', 'Bob', 'bob@example.com'), ('eve', 'Eve', 'eve@example.com')`)
 
 // Each test has a new workspace of Ann and Bob. Eve is no member. The conversation's id is also
-// that of its message and its link.
+// that of its message and of Ann's link, and that link's secret.
 beforeEach(async () => {
   conversation = crypto.randomUUID()
   workspace = crypto.randomUUID()
   await app.sql(`
     INSERT INTO organizations (id, name, slug, created_at) VALUES ('${workspace}', 'Design', '${workspace}', now());
     INSERT INTO members (id, organization_id, user_id, role, created_at)
-      SELECT gen_random_uuid(), '${workspace}', unnest(ARRAY['ann', 'bob']), 'member', now();
+      SELECT name || '${workspace}', '${workspace}', name, 'member', now() FROM unnest(ARRAY['ann', 'bob']) name;
     INSERT INTO conversations (id, organization_id, title) VALUES ('${conversation}', '${workspace}', 'Launch');
     INSERT INTO messages (id, chat, author, body) VALUES ('${conversation}', '${conversation}', 'ann', 'Hi');
-    INSERT INTO links (id, conversation_id, expires_at) VALUES ('${conversation}', '${conversation}', now() + '1 day');
+    INSERT INTO links (id, secret, conversation_id, member_id, expires_at)
+      VALUES ('${conversation}', '${conversation}', '${conversation}', 'ann${workspace}', now() + '1 day');
     INSERT INTO note_versions (conversation_id, label, data) VALUES ('${conversation}', 'First', '\\x0000');
     INSERT INTO note_updates (conversation_id, data) VALUES ('${conversation}', '\\x0000')`)
 })
 
 const guestOf = (link: string) => app.as({ id: 'guest', claims: { link } })
 const tomorrow = () => new Date(Date.now() + 24 * 3600 * 1000)
+const shareAs = (name: string) =>
+  api.share({ id: crypto.randomUUID(), conversation, member: name + workspace, until: tomorrow() })
 
 type Actor = ReturnType<typeof app.as>
 
@@ -74,7 +77,7 @@ async function writing(check: Actor['expectDenied']) {
   await check(api.sendMessage({ id: crypto.randomUUID(), conversation, body: 'Hello' }))
   await check(api.markRead({ conversation, seen: tomorrow() }))
   await check({ document: api.noteDocument({ id: conversation }) }, 'write')
-  await check(api.share({ conversation, until: tomorrow() }))
+  await check(shareAs('bob'))
   await check(api.links({ conversation }), conversation)
   await check(api.revoke({ id: conversation }))
 }
@@ -121,6 +124,34 @@ test('a link ends when it expires', async () => {
 test('a link ends when it is revoked', async () => {
   await app.as('bob').expectAllowed(api.revoke({ id: conversation }))
   await reading(guestOf(conversation).expectDenied)
+})
+
+test("a link ends for good with its creator's membership", async () => {
+  const bob = app.as('bob')
+  await bob.expectAllowed(shareAs('bob'))
+  const [secret] = (await bob.read(api.links({ conversation }))).flatMap(({ own }) => own?.secret ?? [])
+  await reading(guestOf(secret).expectAllowed)
+  await app.sql(`DELETE FROM members WHERE user_id = 'bob'`)
+  await reading(guestOf(secret).expectDenied)
+  await app.sql(`INSERT INTO members (id, organization_id, user_id, role, created_at)
+    VALUES (gen_random_uuid(), '${workspace}', 'bob', 'member', now())`)
+  await reading(guestOf(secret).expectDenied)
+  await reading(guestOf(conversation).expectAllowed)
+})
+
+test('a member cannot get a link that outlasts their membership', async () => {
+  const bob = app.as('bob')
+  await bob.expectDenied(shareAs('ann'))
+  const [anns] = await bob.read(api.links({ conversation }))
+  expect(anns.own).toBeNull()
+  expect(anns).not.toHaveProperty('secret')
+
+  // His membership of another workspace does not do either.
+  const other = crypto.randomUUID()
+  await app.sql(`
+    INSERT INTO organizations (id, name, slug, created_at) VALUES ('${other}', 'Other', '${other}', now());
+    INSERT INTO members (id, organization_id, user_id, role, created_at) VALUES ('${other}', '${other}', 'bob', 'owner', now())`)
+  await bob.expectDenied(api.share({ id: crypto.randomUUID(), conversation, member: other, until: tomorrow() }))
 })
 
 test("others' messages are unread until the user's marker passes them", async () => {

@@ -10,10 +10,11 @@ registerEntities({
   conversation: { created_at: ['createdAt', 'date'], organization_id: ['organizationId'] },
   invitation: { organization_id: ['organizationId'] },
   invitingWorkspace: {},
-  link: { conversation_id: ['conversationId'], expires_at: ['expiresAt', 'date'] },
+  link: { conversation_id: ['conversationId'], expires_at: ['expiresAt', 'date'], member_id: ['memberId'] },
   marker: { conversation_id: ['conversationId'], seen: ['seen', 'date'], user_id: ['userId'] },
   member: { created_at: ['createdAt', 'date'], organization_id: ['organizationId'], user_id: ['userId'] },
   message: { created_at: ['createdAt', 'date'] },
+  ownLink: {},
   user: {},
   version: { conversation_id: ['conversationId'], created_at: ['createdAt', 'date'] },
   visit: { at: ['at', 'date'], user_id: ['userId'] },
@@ -55,6 +56,7 @@ export const invitingWorkspaceRecord = /* @__PURE__ */ defineEntity<InvitingWork
 export interface LinkRecord {
   readonly id: string
   readonly conversationId: string
+  readonly memberId: string
   readonly expiresAt: Date
 }
 export const linkRecord = /* @__PURE__ */ defineEntity<LinkRecord>('link')
@@ -92,6 +94,13 @@ export interface MessageRecord {
   readonly version: number | null
 }
 export const messageRecord = /* @__PURE__ */ defineEntity<MessageRecord>('message')
+
+/** A record of ownLink. */
+export interface OwnLinkRecord {
+  readonly id: string
+  readonly secret?: string
+}
+export const ownLinkRecord = /* @__PURE__ */ defineEntity<OwnLinkRecord>('ownLink')
 
 /** A record of user. */
 export interface UserRecord {
@@ -135,6 +144,7 @@ export interface Entities {
   readonly marker: MarkerRecord
   readonly member: MemberRecord
   readonly message: MessageRecord
+  readonly ownLink: OwnLinkRecord
   readonly user: UserRecord
   readonly version: VersionRecord
   readonly visit: VisitRecord
@@ -198,9 +208,21 @@ export const versions = /* @__PURE__ */ defineQuery<{ conversation: string }, Ve
 export interface LinksRow {
   readonly id: string
   readonly conversationId: string
+  readonly memberId: string
   readonly expiresAt: Date
+  readonly own: { readonly id: string; readonly secret?: string } | null
 }
-export const links = /* @__PURE__ */ defineQuery<{ conversation: string }, LinksRow>('links', { fingerprint: 'cf9cfc8e5fbf', shape: {"of":"link","key":["id"],"columns":["id","conversation_id","expires_at"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"expires_at","type":"timestamptz"},{"name":"id","type":"text"}],"keys":[{"column":"expires_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"conversation":null}}, template: {"fingerprint":"48d915f31bbb"}, names: { input: {}, row: { conversation_id: ['conversationId'], expires_at: ['expiresAt', 'date'] } } })
+export const links = /* @__PURE__ */ defineQuery<{ conversation: string }, LinksRow>('links', { fingerprint: '35f2a772dd66', shape: {"of":"link","key":["id"],"columns":["id","conversation_id","member_id","expires_at","own"],"where":{"engine":"postgresql","columns":{"conversation_id":{"type":"uuid"}},"where":{"op":"=","column":"conversation_id","param":"conversation"}},"order":{"engine":"postgresql","columns":[{"name":"expires_at","type":"timestamptz"},{"name":"id","type":"uuid"}],"keys":[{"column":"expires_at","desc":false,"nulls":"last"},{"column":"id","desc":false,"nulls":"last"}]},"params":{"conversation":null},"include":{"own":{"kind":"one","id":"d08cea3a63cc","on":{"id":"id"},"of":"ownLink","key":["id"],"columns":["id","secret"],"where":{"engine":"postgresql","columns":{"id":{"type":"uuid"},"member_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"id","param":"parent.id"},{"op":"const","value":true}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"uuid"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]},"limit":1}}}, template: {"fingerprint":"1d8019d98aca"}, names: { input: {}, row: { conversation_id: ['conversationId'], expires_at: ['expiresAt', 'date'], member_id: ['memberId'], own: ['own', {}] } } })
+
+/** A row of membership. */
+export interface MembershipRow {
+  readonly id: string
+  readonly organizationId: string
+  readonly userId: string
+  readonly role: string
+  readonly createdAt: Date
+}
+export const membership = /* @__PURE__ */ defineQuery<{ workspace: string }, MembershipRow>('membership', { fingerprint: 'c45f43bad975', template: {"fingerprint":"14e185dd2ec8","shape":{"of":"member","key":["id"],"columns":["id","organization_id","user_id","role","created_at"],"where":{"engine":"postgresql","columns":{"organization_id":{"type":"text"},"user_id":{"type":"text"}},"where":{"op":"and","args":[{"op":"=","column":"organization_id","param":"workspace"},{"op":"=","column":"user_id","param":"actor.id"}]}},"order":{"engine":"postgresql","columns":[{"name":"id","type":"text"}],"keys":[{"column":"id","desc":false,"nulls":"last"}]}}}, names: { input: {}, row: { created_at: ['createdAt', 'date'], organization_id: ['organizationId'], user_id: ['userId'] } } })
 
 /** A row of shared. */
 export interface SharedRow {
@@ -246,9 +268,9 @@ export const sendMessage = /* @__PURE__ */ defineMutation<{ body?: string | null
 
 export const markRead = /* @__PURE__ */ defineMutation<{ conversation: string; seen: Date }, { readonly conversationId: string; readonly userId: string; readonly seen: Date } | null, Entities>('markRead', { steps: [{ of: 'marker', key: ['conversation_id', 'user_id'], insert: { conversation_id: '$conversation', seen: '$seen', user_id: '$actor.id' }, where: { conversation_id: '$conversation', user_id: '$actor.id' }, update: { seen: '$seen' } }], fingerprint: '81491c63dd72', names: { input: { seen: ['seen', 'date'] }, result: { conversation_id: ['conversationId'], seen: ['seen', 'date'], user_id: ['userId'] } } })
 
-export const share = /* @__PURE__ */ defineMutation<{ conversation: string; until: Date; id?: string }, { readonly id: string; readonly conversationId: string; readonly expiresAt: Date }, Entities>('share', { write: { of: 'link', key: ['id'], insert: { conversation_id: '$conversation', expires_at: '$until', id: '$new.uuid' } }, fingerprint: '66d1fb072705', names: { input: { until: ['until', 'date'] }, result: { conversation_id: ['conversationId'], expires_at: ['expiresAt', 'date'] } } })
+export const share = /* @__PURE__ */ defineMutation<{ conversation: string; until: Date; id: string; member: string }, { readonly id: string; readonly conversationId: string; readonly memberId: string; readonly expiresAt: Date }, Entities>('share', { write: { of: 'link', also: ['ownLink'], key: ['id'], insert: { conversation_id: '$conversation', expires_at: '$until', id: '$id', member_id: '$member', secret: '$new.uuid' } }, fingerprint: '241bacdee7de', names: { input: { until: ['until', 'date'] }, result: { conversation_id: ['conversationId'], expires_at: ['expiresAt', 'date'], member_id: ['memberId'] } } })
 
-export const revoke = /* @__PURE__ */ defineMutation<{ id: string }, null, Entities>('revoke', { write: { of: 'link', key: ['id'], delete: true }, fingerprint: 'fcd84967dcd5', names: { input: {}, result: {} } })
+export const revoke = /* @__PURE__ */ defineMutation<{ id: string }, null, Entities>('revoke', { write: { of: 'link', also: ['ownLink'], key: ['id'], delete: true }, fingerprint: 'fcd84967dcd5', names: { input: {}, result: {} } })
 
 export const conversationChannel = /* @__PURE__ */ defineChannel('conversation.{id}')
 

@@ -23,7 +23,7 @@ entities:
     from: conversations
     visible: >-
       organization_id IN VISIBLE workspace OR
-      id IN (SELECT conversation_id FROM links WHERE id = $actor.link AND expires_at > $now)
+      id IN (SELECT conversation_id FROM links WHERE secret = $actor.link AND expires_at > $now)
     write: organization_id IN VISIBLE workspace
     writable: [organization_id, title]
   - name: message
@@ -32,11 +32,21 @@ entities:
     write: chat IN WRITABLE conversation
     writable: [chat, body]
   - {name: version, from: note_versions, visible: conversation_id IN WRITABLE conversation, hide: [data]}
+  # Any member sees and revokes a link. Only its creator gets its secret, so that nobody who is
+  # removed can go on reading through a colleague's link.
   - name: link
     from: links
     visible: conversation_id IN WRITABLE conversation AND expires_at > $now
-    write: "TRUE"
-    writable: [conversation_id, expires_at]
+    hide: [secret]
+    insert: >- # the membership is the user's own, in the conversation's workspace
+      expires_at > $now AND conversation_id IN (SELECT id FROM conversations WHERE organization_id IN
+      (SELECT organization_id FROM members WHERE id = links.member_id AND user_id = $actor.id))
+    delete: "TRUE"
+    writable: [conversation_id, member_id, expires_at]
+  - name: ownLink
+    from: links
+    visible: member_id IN (SELECT id FROM members WHERE user_id = $actor.id)
+    columns: [secret]
   - name: marker
     from: markers
     visible: user_id = $actor.id
@@ -47,7 +57,7 @@ entities:
     visible: >-
       id IN (SELECT user_id FROM members WHERE organization_id IN VISIBLE workspace OR
       organization_id IN (SELECT c.organization_id FROM links l JOIN conversations c
-      ON c.id = l.conversation_id WHERE l.id = $actor.link AND l.expires_at > $now))
+      ON c.id = l.conversation_id WHERE l.secret = $actor.link AND l.expires_at > $now))
     columns: [name]
   - name: member
     from: members
@@ -62,7 +72,9 @@ entities:
     columns: [online, at]
   - name: invitation
     from: invitations
-    visible: status = 'pending' AND (email = $actor.email OR organization_id IN VISIBLE workspace)
+    visible: >- # Better Auth leaves an expired invitation pending
+      status = 'pending' AND expires_at > $now AND
+      (email = $actor.email OR organization_id IN VISIBLE workspace)
     columns: [email, organization_id]
   - name: invitingWorkspace # those who are invited may see its name, and nothing in it
     from: organizations
@@ -104,7 +116,14 @@ queries:
       user: {one: author, by: author}
     guard: authenticated
   - {name: versions, entity: version, where: conversation_id = $conversation, order: id DESC, limit: 20, guard: authenticated}
-  - {name: links, entity: link, where: conversation_id = $conversation, order: expires_at, guard: authenticated}
+  - name: links
+    entity: link
+    where: conversation_id = $conversation
+    order: expires_at
+    include:
+      own: {one: ownLink, by: {id: id}}
+    guard: authenticated
+  - {name: membership, entity: member, where: organization_id = $workspace AND user_id = $actor.id, guard: authenticated}
   - {name: shared, entity: conversation, limit: 1, guard: authenticated} # all that a guest sees
   - name: people
     entity: member
@@ -137,7 +156,7 @@ mutations:
     guard: authenticated
   - name: share
     entity: link
-    insert: {id: $new.uuid, conversation_id: $conversation, expires_at: $until}
+    insert: {id: $id, secret: $new.uuid, conversation_id: $conversation, member_id: $member, expires_at: $until}
     guard: authenticated
   - {name: revoke, entity: link, delete: true, guard: authenticated}
 

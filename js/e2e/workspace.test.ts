@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, inject, it, onTestFailed, onTestFinished, vi } from 'vitest'
 import { expectFast } from '../test/support/settings.js'
-import { launch, screenshotFolder, storedOnDevice } from './browser.js'
+import { launch, recordTexts, screenshotFolder, storedOnDevice } from './browser.js'
 import { type Habits, PROXIES, startCorporateProxy } from './corporate-proxy.js'
 import { installApplication } from './locked.js'
 import { proxyTo, runNginx } from './nginx.js'
@@ -93,6 +93,8 @@ afterAll(async () => {
 
 const shows = (page: Page, selector: string) => expect.poll(() => page.locator(selector).allInnerTexts())
 const press = (page: Page, name: string) => page.getByRole('button', { name, exact: true }).click()
+const holds = (page: Page, label: string) => expect.poll(() => page.getByLabel(label, { exact: true }).inputValue())
+const sql = (statement: string) => execFileSync('psql', [databaseUrl, '-XAtc', statement], { encoding: 'utf8' }).trim()
 
 /** Saves a screen at both widths, and checks that it is accessible and fits. */
 async function lookAt(page: Page, name: string, sizes = [PHONE, DESKTOP]): Promise<void> {
@@ -487,13 +489,166 @@ it('reaches every conversation from the sidebar', { timeout: SLOW }, async () =>
   await page.getByLabel('New conversation').waitFor()
   const insert = `INSERT INTO conversations (id, organization_id, title)
     SELECT gen_random_uuid(), id, 'Topic ' || n FROM organizations, generate_series(1, 101) n WHERE name = 'Archive'`
-  execFileSync('psql', [databaseUrl, '-c', insert])
+  sql(insert)
   for (const count of [50, 100]) {
     await shows(page, 'nav a:has(span)').toHaveLength(count)
     await press(page, 'Show older')
   }
   await shows(page, 'nav a:has(span)').toHaveLength(101)
   await shows(page, 'nav button').toEqual([])
+})
+
+/** Signs up a user, who then has a workspace of their name with these conversations. */
+async function withWorkspace(name: string, ...titles: string[]): Promise<Page> {
+  const errors: string[] = []
+  const page = await signUp(name, errors)
+  onTestFinished(async () => {
+    await page.context().close()
+    expect(errors).toEqual([])
+  })
+  await enter(page, 'Workspace name', name)
+  await page.locator('.people').waitFor()
+  for (const title of titles) {
+    await enter(page, 'New conversation', title)
+    await shows(page, 'h1').toEqual([title])
+    await shows(page, '.note > header small').toEqual(['Saved'])
+  }
+  return page
+}
+
+const removeMember = (name: string) =>
+  sql(`DELETE FROM members USING users u WHERE u.id = user_id AND u.name = '${name}'`)
+
+/** Returns the names of the notes that a browser has in IndexedDB. */
+const storedNotes = (page: Page) =>
+  page.evaluate(async () => (await indexedDB.databases()).flatMap(({ name }) => name?.match(/note\..*/) ?? []))
+
+it('shows a removed member nothing when they go back, and deletes their notes', { timeout: SLOW }, async () => {
+  const page = await withWorkspace('Ed', 'First')
+  await enter(page, 'Message', 'A secret')
+  await shows(page, 'article[data-pending=false] p').toEqual(['A secret'])
+  await page.reload() // The router then also has the message, in the page that the server has rendered.
+  await page.getByRole('link', { name: 'People' }).click()
+  await page.locator('.people').waitFor()
+  await enter(page, 'New conversation', 'Second')
+  await expect.poll(() => storedNotes(page)).toHaveLength(2)
+  removeMember('Ed')
+  await shows(page, 'h1, nav h2').toEqual(['Nothing to see here'])
+  await page.context().setOffline(true)
+  const texts = await recordTexts(page.locator('.shell'))
+  for (const path of ['**/w/*', '**/c/*']) {
+    await page.goBack()
+    await page.waitForURL(path)
+    await shows(page, 'h1').toEqual(['Nothing to see here'])
+  }
+  expect((await texts()).join()).not.toMatch(/secret|First|example\.com/)
+  await expect.poll(() => storedNotes(page)).toEqual([])
+})
+
+it('deletes the notes of a workspace that was lost while no page was open', { timeout: SLOW }, async () => {
+  const page = await withWorkspace('Flo', 'First')
+  await expect.poll(() => storedNotes(page)).toHaveLength(1)
+  await page.goto('about:blank')
+  removeMember('Flo')
+  await page.goto(site)
+  await expect.poll(() => storedNotes(page)).toEqual([])
+})
+
+it('shows a rejected message with its text and conversation, and no read marker', { timeout: SLOW }, async () => {
+  const page = await withWorkspace('Gil', 'Plans')
+  await enter(page, 'Message', 'Hello')
+  await shows(page, 'article[data-pending=false] p').toEqual(['Hello'])
+  sql(`ALTER TABLE messages ADD CONSTRAINT closed CHECK (body <> 'Not this one');
+    ALTER TABLE markers ADD CONSTRAINT closed CHECK (FALSE) NOT VALID`)
+  onTestFinished(() => void sql('ALTER TABLE markers DROP CONSTRAINT closed'))
+  await Promise.all([page.waitForResponse((response) => response.status() === 403), enter(page, 'Message', 'Again')])
+  await enter(page, 'Message', 'Not this one')
+  await enter(page, 'New conversation', 'Other')
+  await shows(page, 'h1').toEqual(['Other'])
+  await page.reload()
+  await shows(page, '.shell [role=alert]').toEqual([
+    expect.stringMatching(/^Your message to “Plans” was not sent[^_]*$/),
+  ])
+  await shows(page, '.unsent blockquote').toEqual(['Not this one'])
+  await lookAt(page, 'unsent')
+  sql('ALTER TABLE messages DROP CONSTRAINT closed')
+  await press(page, 'Retry')
+  await page.getByRole('link', { name: 'Plans' }).click()
+  await shows(page, 'article[data-pending=false] p').toEqual(['Not this one', 'Again', 'Hello'])
+})
+
+it('asks for a sign-in when the session has expired, and then returns to the draft', { timeout: SLOW }, async () => {
+  const page = await withWorkspace('Hal', 'Plans')
+  sql(`UPDATE sessions SET expires_at = now() FROM users u WHERE u.id = user_id AND u.name = 'Hal'`)
+  await ask(page, 'Am I still here?')
+  await shows(page, '.sign-in p').toEqual(['You are signed out. Sign in to continue.'])
+  await lookAt(page, 'expired')
+  await page.getByLabel('Email').fill('hal@example.com')
+  await enter(page, 'Password', 'a long password')
+  await shows(page, 'h1').toEqual(['Plans'])
+  await holds(page, 'Message').toBe('Am I still here?')
+})
+
+it('drops an invitation when it expires', { timeout: SLOW }, async () => {
+  const [owner, invited] = [await withWorkspace('Ida'), await withWorkspace('Jo')]
+  await invited.goto(site)
+  await enter(owner, 'Email', 'jo@example.com')
+  await shows(invited, '.card strong').toEqual(['Ida'])
+  sql(`UPDATE invitations SET expires_at = now() + '1 second' WHERE email = 'jo@example.com'`)
+  await shows(invited, '.card strong').toEqual([])
+  await enter(owner, 'Email', 'jo@example.com')
+  await press(invited, 'Join')
+  await shows(owner, '.people strong, .people .badge').toEqual(['Ida', 'Owner', 'Jo'])
+})
+
+it('does not return a question to the field if the server has it', { timeout: SLOW }, async () => {
+  const page = await withWorkspace('Kim', 'Plans')
+  // The server gets the question, and the page never gets the response.
+  await page.route('**/api/chat', (route) => void route.fetch().catch(() => {}))
+  await ask(page, 'Did this arrive?')
+  await shows(page, REPLY).toHaveLength(1)
+  await page.reload()
+  await shows(page, '.note > header small').toEqual(['Saved'])
+  expect(await page.getByLabel('Message').inputValue()).toBe('')
+})
+
+it('has one draft of a conversation in all tabs', { timeout: SLOW }, async () => {
+  const page = await withWorkspace('Lu', 'Plans')
+  const second = await page.context().newPage()
+  await second.goto(page.url())
+  await shows(second, '.note > header small').toEqual(['Saved'])
+  await page.getByLabel('Message').fill('Half')
+  await holds(second, 'Message').toBe('Half')
+  await second.getByLabel('Message').press('Enter')
+  await holds(page, 'Message').toBe('')
+})
+
+it('explains that a file is too large, until the next message', { timeout: SLOW }, async () => {
+  const page = await withWorkspace('Max', 'Plans')
+  await page
+    .locator('[type=file]')
+    .setInputFiles({ name: 'a.txt', mimeType: 'text/plain', buffer: Buffer.alloc(7 << 20) })
+  await ask(page, 'Read this')
+  await shows(page, '.composer [role=alert]').toEqual([expect.stringMatching(/too large/)])
+  await lookAt(page, 'too-large')
+  await press(page, 'Detach')
+  await press(page, 'Send')
+  await shows(page, 'article p, .composer [role=alert]').toEqual(['Read this'])
+})
+
+it('creates no nameless conversation, and does not open one that was made offline', { timeout: SLOW }, async () => {
+  const page = await withWorkspace('Ned', 'Plans')
+  const address = page.url()
+  await enter(page, 'New conversation', '   ')
+  await page.context().setOffline(true)
+  await enter(page, 'New conversation', ' Later ')
+  await page.context().setOffline(false)
+  // Writes keep their order, so the conversation has been accepted once the message has.
+  await enter(page, 'Message', 'Still here')
+  await shows(page, 'article[data-pending=false] p').toEqual(['Still here'])
+  await page.waitForLoadState('networkidle')
+  expect.soft(page.url()).toBe(address)
+  expect(await page.locator('nav a > span:first-child').allTextContents()).toEqual(['Later', 'Plans'])
 })
 
 // This test is the last, because it ends the application.

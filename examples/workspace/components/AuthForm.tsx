@@ -1,5 +1,8 @@
 import { type ReactNode, useState } from 'react'
 
+/** The attributes of a required field that also rejects nothing but spaces. */
+export const NOT_BLANK = { required: true, pattern: '.*\\S.*', title: 'Enter more than spaces.' }
+
 interface Props {
   readonly className?: string
   readonly children: ReactNode

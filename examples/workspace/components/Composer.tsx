@@ -1,8 +1,10 @@
-import { useRef, useState } from 'react'
+import { useEffect, useRef, useState } from 'react'
 import { local } from 'tidewire/local'
-import { useMutation, useOutbox } from 'tidewire/react'
+import { useMutation } from 'tidewire/react'
 import { sendMessage } from '@/tidewire.gen'
+import { client } from './client'
 import { useDraft } from './draft'
+import { explain } from './errors'
 import type { Chat } from './Reply'
 
 interface Props {
@@ -13,12 +15,18 @@ interface Props {
 }
 
 export function Composer({ user, conversation, chat, onTyping }: Props) {
-  const { draft, setDraft, keepWhile } = useDraft(user, conversation)
+  const { draft, setDraft, sendQuestion } = useDraft(user, conversation, chat)
   const [file, setFile] = useState<File>()
   const picker = useRef<HTMLInputElement>(null)
   const send = useMutation(sendMessage)
-  const { failed } = useOutbox()
   const body = draft.trim()
+  // The chat keeps its error until its own next action, which a message to the team is not.
+  const [dismissed, setDismissed] = useState<Chat['error']>()
+  const error = chat.error === dismissed ? undefined : chat.error
+  // The session may have ended. Connecting anew finds that out before the server's next check does.
+  useEffect(() => {
+    if (error?.code === 'WRITE_FORBIDDEN') client.signIn()
+  }, [error])
 
   function edit(text: string) {
     setDraft(text)
@@ -28,7 +36,7 @@ export function Composer({ user, conversation, chat, onTyping }: Props) {
   async function ask() {
     edit('')
     setFile(undefined)
-    const isSent = await keepWhile(body, chat.sendMessage({ text: body, files: file && [file] }))
+    const isSent = await sendQuestion(body, file)
     if (!isSent) setFile((chosen) => chosen ?? file)
   }
 
@@ -40,21 +48,11 @@ export function Composer({ user, conversation, chat, onTyping }: Props) {
         if (file) return void ask()
         send({ id: local.id(), conversation, body })
         edit('')
+        setDismissed(chat.error)
         chat.jumpToNewest()
       }}
     >
-      {chat.error && <p role="alert">The request to the assistant failed: {chat.error.message}</p>}
-      {failed.map((write) => (
-        <p role="alert" key={write.key}>
-          Not sent: {write.error.message}
-          <button type="button" className="plain" onClick={() => write.retry()}>
-            Retry
-          </button>
-          <button type="button" className="plain" onClick={write.discard}>
-            Discard
-          </button>
-        </p>
-      ))}
+      {error && <p role="alert">The request to the assistant failed. {explain(error)}</p>}
       {file && (
         <p className="attached">
           For the assistant: {file.name}

@@ -3,13 +3,14 @@
 import { useState } from 'react'
 import type { InitialRows } from 'tidewire'
 import { useLiveChat } from 'tidewire/ai/react'
-import { useLiveQuery, usePresence } from 'tidewire/react'
-import { conversation, conversationChannel, type MessagesRow, messages } from '@/tidewire.gen'
+import { usePresence } from 'tidewire/react'
+import { conversationChannel, type MessagesRow, messages } from '@/tidewire.gen'
 import { Avatar } from './Avatar'
 import { Composer } from './Composer'
 import type { User } from './client'
 import { Gone } from './Gone'
 import { Messages } from './Messages'
+import { useConversation } from './membership'
 import { Note } from './Note'
 import type { ChatMessage } from './Reply'
 import { Share } from './Share'
@@ -23,7 +24,7 @@ interface Props {
 }
 
 export function Conversation({ id, me, initial }: Props) {
-  const [row] = useLiveQuery(conversation({ id }), { initial: initial.conversation }).rows
+  const row = useConversation(id, me, initial.conversation)
   const query = messages({ conversation: id })
   const chat = useLiveChat<ChatMessage, MessagesRow>({ id, query, initial: initial.messages })
   const { members, setState } = usePresence(room({ id }), null)
@@ -43,7 +44,7 @@ export function Conversation({ id, me, initial }: Props) {
             <Avatar key={member.id} name={member.data?.name ?? ''} />
           ))}
         </div>
-        {!me.isGuest && <Share conversation={id} />}
+        {!me.isGuest && <Share conversation={id} workspace={row.organizationId} />}
       </header>
       <div className="tabs">
         <button type="button" aria-pressed={!showsNote} onClick={() => setShowsNote(false)}>
@@ -62,7 +63,7 @@ export function Conversation({ id, me, initial }: Props) {
           <Composer user={me.id} conversation={id} chat={chat} onTyping={(typing) => setState({ typing })} />
         )}
       </section>
-      <Note conversation={id} me={me} />
+      <Note conversation={id} workspace={row.organizationId} me={me} />
     </main>
   )
 }

@@ -3,7 +3,7 @@
 import { useRouter } from 'next/navigation'
 import { useLiveQuery } from 'tidewire/react'
 import { myInvitations } from '@/tidewire.gen'
-import { AuthForm } from './AuthForm'
+import { AuthForm, NOT_BLANK } from './AuthForm'
 import { authClient } from './client'
 
 export function Home({ name }: { name: string }) {
@@ -35,7 +35,7 @@ export function Home({ name }: { name: string }) {
         </AuthForm>
       ))}
       <AuthForm className="card row" onSubmit={create}>
-        <input name="name" aria-label="Workspace name" placeholder="Workspace name" maxLength={60} required />
+        <input name="name" aria-label="Workspace name" placeholder="Workspace name" maxLength={60} {...NOT_BLANK} />
         <button type="submit">Create workspace</button>
       </AuthForm>
     </main>

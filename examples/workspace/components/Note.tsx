@@ -8,6 +8,7 @@ import { type DocumentStatus, useDocument } from 'tidewire/yjs/react'
 import { noteDocument } from '@/tidewire.gen'
 import { colorOf } from './Avatar'
 import type { User } from './client'
+import { useRecordNote } from './membership'
 import { Versions } from './Versions'
 
 // Raise this and min_editor_version in tidewire.yaml when an extension adds a kind of content.
@@ -41,7 +42,8 @@ function Editor({ provider, editable, me }: { provider: HocuspocusProvider; edit
   return <EditorContent editor={editor} />
 }
 
-export function Note({ conversation, me }: { conversation: string; me: User }) {
+export function Note({ conversation, workspace, me }: { conversation: string; workspace: string; me: User }) {
+  useRecordNote(me, conversation, workspace)
   const { provider, status, reason, editable, unsaved, outdated } = useDocument(noteDocument({ id: conversation }), {
     persist: me.isGuest ? false : undefined,
     editorVersion: EDITOR_VERSION,

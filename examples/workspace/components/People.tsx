@@ -6,6 +6,7 @@ import { AuthForm } from './AuthForm'
 import { Avatar } from './Avatar'
 import { authClient } from './client'
 import { Gone } from './Gone'
+import { useIsOutside } from './membership'
 import { Time } from './Time'
 
 function lastSeen({ visit }: PeopleRow) {
@@ -22,8 +23,9 @@ function lastSeen({ visit }: PeopleRow) {
 export function People({ workspace, me }: { workspace: string; me: string }) {
   const { rows, status } = useLiveQuery(people({ workspace }))
   const invitations = useLiveQuery(invited({ workspace }))
+  const isOutside = useIsOutside(workspace)
   if (status === 'loading') return <main className="page" />
-  if (rows.length === 0) return <Gone />
+  if (rows.length === 0 || (isOutside && status !== 'live')) return <Gone />
 
   const isOwner = rows.some((member) => member.userId === me && member.role === 'owner')
   const invite = (email: string) =>

@@ -5,7 +5,7 @@ import type { User } from './client'
 import { Time } from './Time'
 
 type Tools = { addToNote: { input: { text: string }; output: string } }
-export type ChatMessage = UIMessage<unknown, UIDataTypes, Tools>
+export type ChatMessage = UIMessage<{ draft?: string }, UIDataTypes, Tools>
 export type Chat = ChatSessionHook<ChatMessage, MessagesRow>
 
 interface Props {

@@ -1,13 +1,14 @@
 import { local } from 'tidewire/local'
 import { useLiveQuery, useMutation } from 'tidewire/react'
-import { links, revoke, share } from '@/tidewire.gen'
+import { links, membership, revoke, share } from '@/tidewire.gen'
 import { Time } from './Time'
 
 const WEEK_MS = 7 * 24 * 3600 * 1000
 
-export function Share({ conversation }: { conversation: string }) {
+export function Share({ conversation, workspace }: { conversation: string; workspace: string }) {
   // The server chooses a link's secret, so an optimistic row has none yet.
   const rows = useLiveQuery(links({ conversation })).rows.filter((link) => !local.isPending(link))
+  const [member] = useLiveQuery(membership({ workspace })).rows
   const create = useMutation(share)
   const remove = useMutation(revoke)
   return (
@@ -17,10 +18,21 @@ export function Share({ conversation }: { conversation: string }) {
       </button>
       <div id="share" className="card" popover="auto">
         <h2>Share this conversation</h2>
-        <p className="muted">Anyone with a link can read its messages and its note for a week.</p>
-        {rows.map(({ id, expiresAt }) => (
+        <p className="muted">
+          Anyone with a link can read its messages and its note for a week, or until the link’s creator is removed.
+        </p>
+        {rows.map(({ id, expiresAt, own }) => (
           <div key={id} className="row">
-            <input aria-label="Link" readOnly value={`${location.origin}/s/${id}`} onFocus={(e) => e.target.select()} />
+            {own ? (
+              <input
+                aria-label="Link"
+                readOnly
+                value={`${location.origin}/s/${own.secret}`}
+                onFocus={(e) => e.target.select()}
+              />
+            ) : (
+              <span>A colleague’s link</span>
+            )}
             <small>
               Expires <Time at={expiresAt} />
             </small>
@@ -32,8 +44,10 @@ export function Share({ conversation }: { conversation: string }) {
         <button
           type="button"
           className="primary"
-          disabled={!!create.pending}
-          onClick={() => create({ conversation, until: new Date(Date.now() + WEEK_MS) })}
+          disabled={!member || create.pending}
+          onClick={() =>
+            create({ id: local.id(), conversation, member: member.id, until: new Date(Date.now() + WEEK_MS) })
+          }
         >
           Create link
         </button>

@@ -8,8 +8,11 @@ import { local } from 'tidewire/local'
 import { useConnection, useLiveQuery, useMutation, usePagedQuery } from 'tidewire/react'
 import { saveDocuments } from 'tidewire/yjs'
 import { allConversations, startConversation, type WorkspacesRow, workspaces } from '@/tidewire.gen'
+import { NOT_BLANK } from './AuthForm'
 import { Avatar } from './Avatar'
 import { authClient, client, type User } from './client'
+import { useDiscardLostNotes } from './membership'
+import { Unsent } from './Unsent'
 
 function NavLink({ href, children }: { href: string; children: ReactNode }) {
   return (
@@ -34,6 +37,12 @@ function unreadIn(conversations: WorkspacesRow['conversations'], path: string): 
   return others.reduce((sum, { unread }) => sum + unread, 0)
 }
 
+/** Identifies the current page and connection. It is undefined while offline. */
+function whereabouts(): string | undefined {
+  const { connection } = client.connection.getSnapshot()
+  return navigator.onLine && connection ? `${connection} ${location.pathname}` : undefined
+}
+
 /** How many conversations come with a workspace: the limit in tidewire.yaml. */
 const NEWEST = 50
 
@@ -49,10 +58,14 @@ function Workspace({ id, name, conversations }: WorkspacesRow) {
 
   function create(form: FormData) {
     const conversation = local.id()
-    const { accepted } = start({ id: conversation, workspace: id, title: String(form.get('title')) })
+    const before = whereabouts()
+    const { accepted } = start({ id: conversation, workspace: id, title: String(form.get('title')).trim() })
     accepted.then(
-      () => router.push(`/c/${conversation}`),
-      () => {}, // The hook has the error.
+      () => {
+        // After an outage or on another page, the user is busy with something else.
+        if (before && before === whereabouts()) router.push(`/c/${conversation}`)
+      },
+      () => {}, // Unsent shows the rejection.
     )
   }
 
@@ -79,9 +92,14 @@ function Workspace({ id, name, conversations }: WorkspacesRow) {
         </button>
       )}
       <form action={create}>
-        <input name="title" aria-label="New conversation" placeholder="+ New conversation" maxLength={80} required />
+        <input
+          name="title"
+          aria-label="New conversation"
+          placeholder="+ New conversation"
+          maxLength={80}
+          {...NOT_BLANK}
+        />
       </form>
-      {start.error && <p role="alert">{start.error.message}</p>}
     </section>
   )
 }
@@ -114,6 +132,7 @@ export function Sidebar({ me, initial }: { me: User; initial: InitialRows }) {
   const { status } = useConnection()
   // Notes that were edited offline are sent from any page.
   useEffect(() => void saveDocuments(), [])
+  useDiscardLostNotes(me)
   // On a phone the menu is open on one page, so navigating closes it.
   const path = usePathname()
   const [openOn, setOpenOn] = useState<string>()
@@ -139,6 +158,7 @@ export function Sidebar({ me, initial }: { me: User; initial: InitialRows }) {
           <Workspace key={workspace.id} {...workspace} />
         ))}
       </nav>
+      <Unsent me={me} />
       <footer>
         <Avatar name={me.name} />
         <span>{me.name}</span>

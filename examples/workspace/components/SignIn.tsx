@@ -1,18 +1,21 @@
 'use client'
 
 import { useState } from 'react'
-import { AuthForm } from './AuthForm'
+import { AuthForm, NOT_BLANK } from './AuthForm'
 import { authClient } from './client'
 
-export function SignIn() {
-  const [isNew, setNew] = useState(true)
+/** With `isReturning`, the form replaces a page whose session has ended, and leads back to it. */
+export function SignIn({ isReturning = false }: { isReturning?: boolean }) {
+  const [isNew, setNew] = useState(!isReturning)
 
   async function enter(field: (name: string) => string) {
     const account = { email: field('email'), password: field('password') }
     const result = await (isNew
       ? authClient.signUp.email({ ...account, name: field('name') })
       : authClient.signIn.email(account))
-    if (!result.error) location.assign('/')
+    if (result.error) return result
+    if (isReturning && !isNew) location.reload()
+    else location.assign('/')
     return result
   }
 
@@ -20,10 +23,14 @@ export function SignIn() {
     <main className="sign-in">
       <AuthForm className="card" onSubmit={enter}>
         <h1 className="brand">Workspace</h1>
-        <p className="muted">Your team’s conversations, notes and assistant, in one place.</p>
+        <p className="muted">
+          {isReturning
+            ? 'You are signed out. Sign in to continue.'
+            : 'Your team’s conversations, notes and assistant, in one place.'}
+        </p>
         {isNew && (
           <label>
-            Name <input name="name" autoComplete="name" required />
+            Name <input name="name" autoComplete="name" {...NOT_BLANK} />
           </label>
         )}
         <label>

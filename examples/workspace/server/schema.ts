@@ -11,7 +11,7 @@ import {
   timestamp,
   uuid,
 } from 'drizzle-orm/pg-core'
-import { organizationId, userId } from './auth-schema'
+import { members, organizationId, userId } from './auth-schema'
 
 export * from './auth-schema'
 
@@ -68,8 +68,16 @@ export const markers = pgTable(
   (table) => [primaryKey({ columns: [table.conversationId, table.userId] })],
 )
 
-// A link's id is its secret.
-export const links = pgTable('links', { id: text().primaryKey(), conversationId: conversationId(), expiresAt: time() })
+// A link is deleted with its creator's membership, so joining again does not bring it back.
+export const links = pgTable('links', {
+  id: uuid().primaryKey(),
+  secret: text().notNull().unique(),
+  conversationId: conversationId(),
+  memberId: text()
+    .notNull()
+    .references(() => members.id, { onDelete: 'cascade' }),
+  expiresAt: time(),
+})
 
 export const noteVersions = pgTable('note_versions', {
   id: integer().primaryKey().generatedAlwaysAsIdentity(),

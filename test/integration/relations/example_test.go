@@ -18,11 +18,11 @@ const exampleDDL = `
 	CREATE TABLE organizations (id int PRIMARY KEY, name text);
 	CREATE TABLE users (id int PRIMARY KEY, name text, email text);
 	CREATE TABLE members (id int PRIMARY KEY, organization_id int NOT NULL, user_id int NOT NULL, created_at timestamptz);
-	CREATE TABLE invitations (id int PRIMARY KEY, organization_id int NOT NULL, email text, status text);
+	CREATE TABLE invitations (id int PRIMARY KEY, organization_id int NOT NULL, email text, status text, expires_at timestamptz);
 	CREATE TABLE conversations (id int PRIMARY KEY, organization_id int NOT NULL, title text);
 	CREATE TABLE messages (id int PRIMARY KEY, chat int NOT NULL, author int NOT NULL, created_at timestamptz NOT NULL);
 	CREATE TABLE markers (conversation_id int, user_id int, seen timestamptz, PRIMARY KEY (conversation_id, user_id));
-	CREATE TABLE links (id text PRIMARY KEY, conversation_id int NOT NULL, expires_at timestamptz NOT NULL);
+	CREATE TABLE links (id int PRIMARY KEY, secret text UNIQUE, conversation_id int NOT NULL, member_id int NOT NULL, expires_at timestamptz NOT NULL);
 	CREATE TABLE note_versions (id int PRIMARY KEY, conversation_id int NOT NULL);
 	CREATE TABLE visits (user_id int PRIMARY KEY, online boolean, at timestamptz);
 	INSERT INTO organizations VALUES (1, '');
@@ -30,7 +30,7 @@ const exampleDDL = `
 	INSERT INTO members SELECT id, 1, id FROM users;
 	INSERT INTO conversations SELECT i, 1 FROM generate_series(1, 300) i;
 	INSERT INTO messages SELECT id, 300, id, now() FROM users;
-	INSERT INTO links VALUES ('secret', 300, now() + '1 day')`
+	INSERT INTO links VALUES (1, 'secret', 300, 1, now() + '1 day')`
 
 // declareExample declares the entities and queries of examples/workspace.
 func (b *board) declareExample() []query.Definition {

@@ -1,4 +1,5 @@
 import type { ReactNode } from 'react'
+import { Session } from '@/components/Session'
 import { Sidebar } from '@/components/Sidebar'
 import { requireActor, tw } from '@/server/tidewire'
 import { workspaces } from '@/tidewire.gen'
@@ -6,9 +7,11 @@ import { workspaces } from '@/tidewire.gen'
 export default async function Layout({ children }: { children: ReactNode }) {
   const actor = await requireActor()
   return (
-    <div className="shell">
-      <Sidebar me={{ id: actor.id, name: actor.claims.name }} initial={await tw.read(workspaces(), { actor })} />
-      {children}
-    </div>
+    <Session>
+      <div className="shell">
+        <Sidebar me={{ id: actor.id, name: actor.claims.name }} initial={await tw.read(workspaces(), { actor })} />
+        {children}
+      </div>
+    </Session>
   )
 }

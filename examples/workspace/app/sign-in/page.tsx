@@ -1,1 +1,5 @@
-export { SignIn as default } from '@/components/SignIn'
+import { SignIn } from '@/components/SignIn'
+
+export default function Page() {
+  return <SignIn />
+}
