@@ -561,7 +561,8 @@ it('shows a rejected message with its text and conversation, and no read marker'
   sql(`ALTER TABLE messages ADD CONSTRAINT closed CHECK (body <> 'Not this one');
     ALTER TABLE markers ADD CONSTRAINT closed CHECK (FALSE) NOT VALID`)
   onTestFinished(() => void sql('ALTER TABLE markers DROP CONSTRAINT closed'))
-  await Promise.all([page.waitForResponse((response) => response.status() === 403), enter(page, 'Message', 'Again')])
+  await enter(page, 'Message', 'Again')
+  await shows(page, 'article[data-pending=false] p').toEqual(['Again', 'Hello']) // The page marks it as read.
   await enter(page, 'Message', 'Not this one')
   await enter(page, 'New conversation', 'Other')
   await shows(page, 'h1').toEqual(['Other'])

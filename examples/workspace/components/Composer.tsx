@@ -1,8 +1,8 @@
 import { useEffect, useRef, useState } from 'react'
+import { sharedClient } from 'tidewire'
 import { local } from 'tidewire/local'
 import { useMutation } from 'tidewire/react'
 import { sendMessage } from '@/tidewire.gen'
-import { client } from './client'
 import { useDraft } from './draft'
 import { explain } from './errors'
 import type { Chat } from './Reply'
@@ -25,7 +25,7 @@ export function Composer({ user, conversation, chat, onTyping }: Props) {
   const error = chat.error === dismissed ? undefined : chat.error
   // The session may have ended. Connecting anew finds that out before the server's next check does.
   useEffect(() => {
-    if (error?.code === 'WRITE_FORBIDDEN') client.signIn()
+    if (error?.code === 'WRITE_FORBIDDEN') sharedClient({ url: '/v1/socket' }).signIn()
   }, [error])
 
   function edit(text: string) {

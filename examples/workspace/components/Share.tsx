@@ -6,9 +6,11 @@ import { Time } from './Time'
 const WEEK_MS = 7 * 24 * 3600 * 1000
 
 export function Share({ conversation, workspace }: { conversation: string; workspace: string }) {
-  // The server chooses a link's secret, so an optimistic row has none yet.
-  const rows = useLiveQuery(links({ conversation })).rows.filter((link) => !local.isPending(link))
   const [member] = useLiveQuery(membership({ workspace })).rows
+  // The server chooses a link's secret, so the optimistic row of the user's own link has none yet.
+  const rows = useLiveQuery(links({ conversation })).rows.filter(
+    (link) => link.own?.secret || link.memberId !== member?.id,
+  )
   const create = useMutation(share)
   const remove = useMutation(revoke)
   return (

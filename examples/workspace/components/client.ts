@@ -12,4 +12,5 @@ export interface User {
 
 export const authClient = createAuthClient({ plugins: [organizationClient()] })
 
+// A page has one shared client. So what a guest's page also loads imports only types from here.
 export const client = sharedClient({ url: '/v1/socket', cookies: true, local: local({ markPending: true }) })
