@@ -24,8 +24,10 @@ export function People({ workspace, me }: { workspace: string; me: string }) {
   const { rows, status } = useLiveQuery(people({ workspace }))
   const invitations = useLiveQuery(invited({ workspace }))
   const isOutside = useIsOutside(workspace)
+  // Until the server answers, the rows may be remembered from before a removal.
+  if (isOutside && status !== 'live') return <Gone />
   if (status === 'loading') return <main className="page" />
-  if (rows.length === 0 || (isOutside && status !== 'live')) return <Gone />
+  if (rows.length === 0) return <Gone />
 
   const isOwner = rows.some((member) => member.userId === me && member.role === 'owner')
   const invite = (email: string) =>
