@@ -41,7 +41,7 @@ await app.sql(`INSERT INTO users (id, name, email)
   VALUES ('ann', 'Ann', 'ann@example.com'), ('bob', 'Bob', 'bob@example.com'), ('eve', 'Eve', 'eve@example.com')`)
 
 // Each test has a new workspace of Ann and Bob. Eve is no member. The conversation's id is also
-// that of its message and of Ann's link, and that link's secret.
+// that of its message and of Ann's link.
 beforeEach(async () => {
   conversation = crypto.randomUUID()
   workspace = crypto.randomUUID()
@@ -52,7 +52,7 @@ beforeEach(async () => {
     INSERT INTO conversations (id, organization_id, title) VALUES ('${conversation}', '${workspace}', 'Launch');
     INSERT INTO messages (id, chat, author, body) VALUES ('${conversation}', '${conversation}', 'ann', 'Hi');
     INSERT INTO links (id, secret, conversation_id, member_id, expires_at)
-      VALUES ('${conversation}', '${conversation}', '${conversation}', 'ann${workspace}', now() + '1 day');
+      VALUES ('${conversation}', gen_random_uuid(), '${conversation}', 'ann${workspace}', now() + '1 day');
     INSERT INTO note_versions (conversation_id, label, data) VALUES ('${conversation}', 'First', '\\x0000');
     INSERT INTO note_updates (conversation_id, data) VALUES ('${conversation}', '\\x0000')`)
 })
@@ -129,13 +129,13 @@ test('a link ends when it is revoked', async () => {
 test("a link ends for good with its creator's membership", async () => {
   const bob = app.as('bob')
   await bob.expectAllowed(shareAs('bob'))
-  const [secret] = (await bob.read(api.links({ conversation }))).flatMap(({ own }) => own?.secret ?? [])
-  await reading(guestOf(secret).expectAllowed)
+  const [link] = (await bob.read(api.links({ conversation }))).flatMap(({ own }) => own?.id ?? [])
+  await reading(guestOf(link).expectAllowed)
   await app.sql(`DELETE FROM members WHERE user_id = 'bob'`)
-  await reading(guestOf(secret).expectDenied)
+  await reading(guestOf(link).expectDenied)
   await app.sql(`INSERT INTO members (id, organization_id, user_id, role, created_at)
     VALUES (gen_random_uuid(), '${workspace}', 'bob', 'member', now())`)
-  await reading(guestOf(secret).expectDenied)
+  await reading(guestOf(link).expectDenied)
   await reading(guestOf(conversation).expectAllowed)
 })
 

@@ -23,7 +23,7 @@ entities:
     from: conversations
     visible: >-
       organization_id IN VISIBLE workspace OR
-      id IN (SELECT conversation_id FROM links WHERE secret = $actor.link AND expires_at > $now)
+      id IN (SELECT conversation_id FROM links WHERE id = $actor.link AND expires_at > $now)
     write: organization_id IN VISIBLE workspace
     writable: [organization_id, title]
   - name: message
@@ -57,7 +57,7 @@ entities:
     visible: >-
       id IN (SELECT user_id FROM members WHERE organization_id IN VISIBLE workspace OR
       organization_id IN (SELECT c.organization_id FROM links l JOIN conversations c
-      ON c.id = l.conversation_id WHERE l.secret = $actor.link AND l.expires_at > $now))
+      ON c.id = l.conversation_id WHERE l.id = $actor.link AND l.expires_at > $now))
     columns: [name]
   - name: member
     from: members

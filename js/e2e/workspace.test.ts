@@ -545,6 +545,22 @@ it('shows a removed member nothing when they go back, and deletes their notes', 
   await expect.poll(() => storedNotes(page)).toEqual([])
 })
 
+it("ends a removed member's share link", { timeout: SLOW }, async () => {
+  const page = await withWorkspace('Fay', 'Plans')
+  await press(page, 'Share')
+  await press(page, 'Create link')
+  const link = await page.getByLabel('Link').inputValue()
+  const guest = await browser.newPage()
+  onTestFinished(() => guest.close())
+  // Every member knows a link's id, so that must open nothing.
+  const id = sql(`SELECT id FROM links WHERE secret = '${link.split('/').at(-1)}'`)
+  expect(await (await guest.request.get(`${site}/s/${id}`)).text()).toContain('Nothing to see here')
+  await guest.goto(link)
+  await shows(guest, 'h1, .note > header small').toEqual(['Plans', 'Read-only'])
+  removeMember('Fay')
+  await shows(guest, 'h1').toEqual(['Nothing to see here'])
+})
+
 it('deletes the notes of a workspace that was lost while no page was open', { timeout: SLOW }, async () => {
   const page = await withWorkspace('Flo', 'First')
   await expect.poll(() => storedNotes(page)).toHaveLength(1)

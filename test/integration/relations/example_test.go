@@ -22,7 +22,7 @@ const exampleDDL = `
 	CREATE TABLE conversations (id int PRIMARY KEY, organization_id int NOT NULL, title text);
 	CREATE TABLE messages (id int PRIMARY KEY, chat int NOT NULL, author int NOT NULL, created_at timestamptz NOT NULL);
 	CREATE TABLE markers (conversation_id int, user_id int, seen timestamptz, PRIMARY KEY (conversation_id, user_id));
-	CREATE TABLE links (id int PRIMARY KEY, secret text UNIQUE, conversation_id int NOT NULL, member_id int NOT NULL, expires_at timestamptz NOT NULL);
+	CREATE TABLE links (id text PRIMARY KEY, secret text, conversation_id int NOT NULL, member_id int NOT NULL, expires_at timestamptz NOT NULL);
 	CREATE TABLE note_versions (id int PRIMARY KEY, conversation_id int NOT NULL);
 	CREATE TABLE visits (user_id int PRIMARY KEY, online boolean, at timestamptz);
 	INSERT INTO organizations VALUES (1, '');
@@ -30,7 +30,7 @@ const exampleDDL = `
 	INSERT INTO members SELECT id, 1, id FROM users;
 	INSERT INTO conversations SELECT i, 1 FROM generate_series(1, 300) i;
 	INSERT INTO messages SELECT id, 300, id, now() FROM users;
-	INSERT INTO links VALUES (1, 'secret', 300, 1, now() + '1 day')`
+	INSERT INTO links VALUES ('link', 'secret', 300, 1, now() + '1 day')`
 
 // declareExample declares the entities and queries of examples/workspace.
 func (b *board) declareExample() []query.Definition {
@@ -62,7 +62,7 @@ func TestExampleWorkspaceCostsTheSameInALargeTenant(t *testing.T) {
 	const input = `{"conversation":300}`
 	screen := map[string]string{"workspaces": "", "conversation": `{"id":300}`, "messages": input, "versions": input, "links": input}
 	var entries []*live.Entry
-	for _, actor := range []string{`{"id":1}`, `{"id":9,"link":"secret"}`} {
+	for _, actor := range []string{`{"id":1}`, `{"id":9,"link":"link"}`} {
 		for name, input := range screen {
 			entries = append(entries, must(b.Acquire(t.Context(), name, []byte(input), []byte(actor))))
 		}
