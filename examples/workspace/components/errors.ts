@@ -1,6 +1,6 @@
 const EXPLANATIONS: Record<string, string> = {
   APP_UNAVAILABLE: 'The server is not available. Try again in a moment.',
-  BODY_TOO_LARGE: 'The attachment is too large. Choose a file of 5 MB or less.',
+  BODY_TOO_LARGE: 'The attachment is too large. Choose a smaller file.',
   CONNECTION_FAILED: 'The server cannot be reached. Check your connection.',
   MUTATION_REFUSED: 'The server has rejected it.',
   RECORD_GONE: 'It was deleted, or you no longer have access.',
@@ -9,3 +9,9 @@ const EXPLANATIONS: Record<string, string> = {
 
 /** Returns a sentence for the user. An error's own message is written for developers. */
 export const explain = ({ code }: { code: string }) => EXPLANATIONS[code] ?? 'Something went wrong.'
+
+/** Makes the chat's requests. A reverse proxy rejects a large one with a page that has no code. */
+export const fetchChat: typeof fetch = async (...request) => {
+  const response = await fetch(...request)
+  return response.status === 413 ? Response.json({ code: 'BODY_TOO_LARGE' }, { status: 413 }) : response
+}
