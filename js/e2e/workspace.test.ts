@@ -289,6 +289,7 @@ it('offline, keeps a question and says that it cannot sign out', { timeout: SLOW
   const errors: string[] = []
   const page = await signUp('Cy', errors)
   await enter(page, 'Workspace name', 'Solo')
+  await page.locator('.people').waitFor()
   await enter(page, 'New conversation', 'Ideas')
   await page.waitForURL('**/c/*')
   await page.getByLabel('Message').waitFor()
