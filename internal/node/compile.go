@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/dbschema"
 	"github.com/tidewire/tidewire/internal/live"
@@ -51,13 +52,18 @@ func (n *Node) DeclaredCatalog(ctx context.Context) secure.Catalog {
 	return secure.Catalog{Catalog: n.queries.Engine().DeclaredCatalog(ctx)}
 }
 
+// compileTimeEach is the time that each declaration adds to the limit of a compilation. With a
+// fixed limit, a large schema would time out at every attempt.
+const compileTimeEach = 100 * time.Millisecond
+
 // refuseMistakes returns the errors of the declarations that do not fit the database, or says that
 // it has not answered. The caller has the docket's turn.
 func (n *Node) refuseMistakes(ctx context.Context) error {
 	if n.queries == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.opts.CommandTimeout)
+	limit := n.opts.CommandTimeout + compileTimeEach*time.Duration(len(n.docket.all.Named()))
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var mistakes []error
 	var outage error

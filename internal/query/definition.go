@@ -417,13 +417,10 @@ func (c *compiler) project() error {
 		if i < 0 && q.Definition.SkipDropped {
 			continue
 		}
-		if i < 0 {
-			return fmt.Errorf("table %s has no column %q to show", t.Name, name)
-		}
-		if q.Definition.shown().omitsSecret(t.Columns[i]) {
+		if i >= 0 && q.Definition.shown().omitsSecret(t.Columns[i]) {
 			continue
 		}
-		if err := c.checkListed(q.Definition.Entity, t, name); err != nil {
+		if err := c.listOf(q.Definition.Entity).CheckChosen(q.Definition.Entity, t, name); err != nil {
 			return err
 		}
 		if !slices.Contains(q.Columns, i) {

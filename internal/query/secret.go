@@ -64,7 +64,17 @@ func (v Visibility) checkListed(entity string, t *row.Table, column string) erro
 		t.Table, column, owner, strings.Join(append(v.Shown(t), column), ", "))
 }
 
-// checkListed is that check for a column of an entity or, without one, of the query's table.
+// CheckChosen returns an error if a query chooses a column that its table lacks, or that is hidden
+// only because it looks secret.
+func (v Visibility) CheckChosen(entity string, t *row.Table, column string) error {
+	if t.Column(column) < 0 {
+		return fmt.Errorf("table %s has no column %q to show", t.Name, column)
+	}
+	return v.checkListed(entity, t, column)
+}
+
+// checkListed is [Visibility.checkListed] for a column of an entity or, without one, of the query's
+// table.
 func (c *compiler) checkListed(entity string, t *row.Table, column string) error {
 	return c.listOf(entity).checkListed(entity, t, column)
 }

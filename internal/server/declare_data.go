@@ -107,7 +107,7 @@ func (d *declaring) dependsOnFailure(at declared.Declaration) bool {
 	return false
 }
 
-// results returns the valid declarations and the errors of the others, in the configuration's order.
+// results returns the valid declarations and the errors of the others, in the order of the file.
 func (d *declaring) results(compiled node.Compilation) (valid Declared, refused []error) {
 	lacksZone := false
 	for _, at := range d.all.Named() {
@@ -199,10 +199,30 @@ func (d *declaring) declareQuery(ctx context.Context, q declared.Query) error {
 	if len(inputs) > 0 {
 		guard = d.typedGuard(q)
 	}
-	return d.tw.Query(node.Query{
+	err = d.tw.Query(node.Query{
 		Definition: q.Definition(), Entity: q.Entity, Guard: guard, GuardInputs: inputs,
 		Policy: policy, PolicyClaims: celrules.ClaimsRead(d.cfg.Policies(q)...),
 	})
+	if err != nil {
+		return cmp.Or(d.explainColumns(ctx, q), err)
+	}
+	return nil
+}
+
+// explainColumns returns an error for a column of a query that is misspelled or looks secret. The
+// node refuses such a column before it has seen the table, as one that the entity does not show.
+func (d *declaring) explainColumns(ctx context.Context, q declared.Query) error {
+	entity, known := d.tw.DeclaredCatalog(ctx).Entities[q.Entity]
+	if !known {
+		return nil
+	}
+	table, err := d.table(ctx, entity.From)
+	for _, column := range q.Columns {
+		if err == nil {
+			err = entity.CheckChosen(q.Entity, table, column)
+		}
+	}
+	return err
 }
 
 // typedGuard returns the guard of a query that reads inputs. It denies everything until the query

@@ -15,7 +15,7 @@ import (
 
 // checkFile returns the mistakes in the names of a configuration.
 func checkFile(all declared.All) []error {
-	if at, err := all.CheckNames(); err != nil {
+	if at, err := all.CheckNames(); err != nil { // dev adds its previews after the file has been loaded.
 		return []error{placed(at, err)}
 	}
 	names := query.Catalog{Entities: map[string]query.Visibility{}, Rules: map[string]query.Rule{}, Sets: map[string]query.Set{}}

@@ -178,6 +178,9 @@ func (c *Config) checkQueries() error {
 	if _, _, known := dburl.Parse(string(c.Database)); c.Database != "" && !known {
 		return Errorf("database: want postgres://…, mysql://… or sqlite:FILE")
 	}
+	if at, err := c.Declared().CheckNames(); err != nil && at.Name != "" {
+		return Errorf("%s: %v", at, err)
+	}
 	return cmp.Or(
 		firstMistake("rules", c.Rules, func(r declared.Rule) (string, error) { return r.Name, r.Definition().Check() }),
 		firstMistake("sets", c.Sets, func(s declared.Set) (string, error) { return s.Name, s.Definition().Check() }),
