@@ -36,31 +36,30 @@ func TestShortFormsFollowForeignKeys(t *testing.T) {
 		e := start(db)
 		declareTables(t, e, "customer", "rental", "coupon", "profile", "visit")
 		for _, c := range []struct {
-			parent    string
-			inc       query.Include
-			want      string // the rows, or a part of the error
-			ambiguous bool
+			parent string
+			inc    query.Include
+			want   string // the rows, or a part of the error
 		}{
-			{"customer", query.Include{One: "rental", By: "customer_id", Order: "day DESC"}, "[{customer_id:1,x:{rental_id:3}},{customer_id:2,x:{rental_id:1}}]", false},
-			{"rental", query.Include{One: "customer", By: "customer_id"}, "[{rental_id:1,x:{customer_id:2}},{rental_id:2,x:{customer_id:1}},{rental_id:3,x:{customer_id:1}}]", false},
-			{"customer", query.Include{One: "customer", By: "boss"}, "[{customer_id:1,x:null},{customer_id:2,x:{customer_id:1}}]", false},
-			{"customer", query.Include{Many: "customer", By: "boss"}, "[{customer_id:1,x:[{customer_id:2}]},{customer_id:2,x:[]}]", false},
-			{"customer", query.Include{Count: "coupon", By: "owner"}, "[{customer_id:1,x:1},{customer_id:2,x:0}]", false},
-			{"coupon", query.Include{One: "customer", By: "owner"}, "[{id:7,x:{customer_id:1}}]", false},
-			{"profile", query.Include{Count: "rental", By: "customer_id"}, "[{id:1,x:2}]", false},
-			{"customer", query.Include{Many: "coupon", Through: "gift (code, coupon)"}, "[{customer_id:1,x:[]},{customer_id:2,x:[{id:7}]}]", false},
-			{"customer", query.Include{One: "visit", By: "customer_id"}, "[{customer_id:1,x:{id:1}},{customer_id:2,x:null}]", true},
-			{"coupon", query.Include{Many: "rental", On: map[string]string{"customer_id": "owner"}}, "[{id:7,x:[{rental_id:1}]}]", false},
-			{"coupon", query.Include{Many: "rental", By: "customer_id"}, "rental.customer_id refers to customer, not to coupon; write by: {", false},
-			{"rental", query.Include{One: "coupon", By: "customer_id"}, "rental.customer_id refers to customer, not to coupon", false},
-			{"customer", query.Include{Many: "coupon", Through: "gift (coupon, code)"}, "the parent's column first: gift.coupon refers to coupon, not to customer", false},
+			{"customer", query.Include{One: "rental", By: "customer_id", Order: "day DESC"}, "[{customer_id:1,x:{rental_id:3}},{customer_id:2,x:{rental_id:1}}]"},
+			{"rental", query.Include{One: "customer", By: "customer_id"}, "[{rental_id:1,x:{customer_id:2}},{rental_id:2,x:{customer_id:1}},{rental_id:3,x:{customer_id:1}}]"},
+			{"customer", query.Include{One: "customer", By: "boss"}, "[{customer_id:1,x:null},{customer_id:2,x:{customer_id:1}}]"},
+			{"customer", query.Include{Many: "customer", By: "boss"}, "[{customer_id:1,x:[{customer_id:2}]},{customer_id:2,x:[]}]"},
+			{"customer", query.Include{Count: "coupon", By: "owner"}, "[{customer_id:1,x:1},{customer_id:2,x:0}]"},
+			{"coupon", query.Include{One: "customer", By: "owner"}, "[{id:7,x:{customer_id:1}}]"},
+			{"profile", query.Include{Count: "rental", By: "customer_id"}, "[{id:1,x:2}]"},
+			{"customer", query.Include{Many: "coupon", Through: "gift (code, coupon)"}, "[{customer_id:1,x:[]},{customer_id:2,x:[{id:7}]}]"},
+			{"customer", query.Include{One: "visit", By: "customer_id"}, "both tables have the column that by names"},
+			{"coupon", query.Include{Many: "rental", On: map[string]string{"customer_id": "owner"}}, "[{id:7,x:[{rental_id:1}]}]"},
+			{"coupon", query.Include{Many: "rental", By: "customer_id"}, "rental.customer_id refers to customer, not to coupon; write by: {"},
+			{"rental", query.Include{One: "coupon", By: "customer_id"}, "rental.customer_id refers to customer, not to coupon"},
+			{"customer", query.Include{Many: "coupon", Through: "gift (coupon, code)"}, "the parent's column first: gift.coupon refers to coupon, not to customer"},
 		} {
 			en, err := e.try(including(c.parent, c.inc), "")
 			switch {
 			case err != nil && (c.want[0] == '[' || !strings.Contains(err.Error(), c.want)):
 				t.Errorf("%s with %+v: %v, want %s", c.parent, c.inc, err, c.want)
-			case err == nil && (brief(en) != c.want || en.Query().Nested[0].Ambiguous != c.ambiguous):
-				t.Errorf("%s with %+v: %s, ambiguous: %t; want %s, %t", c.parent, c.inc, brief(en), en.Query().Nested[0].Ambiguous, c.want, c.ambiguous)
+			case err == nil && brief(en) != c.want:
+				t.Errorf("%s with %+v: %s, want %s", c.parent, c.inc, brief(en), c.want)
 			}
 		}
 	})
