@@ -54,6 +54,7 @@ type template struct {
 	generation uint64       // of the engine, when it came into force
 	cost       *readCost    // shared with its windows
 	served     *atomic.Bool // likewise: see [query.Environment.Served]
+	joins      *servedJoins // likewise
 }
 
 func (tp *template) refuse(err error) {
@@ -115,7 +116,7 @@ func (d *declarations) newTemplate(def query.Definition, policy Policy, entity s
 	if def.Derived() { // its rows are no records of the entity
 		table, entity = row.Name{Schema: derivedSchema, Table: def.Name}, ""
 	}
-	return &template{service: s, def: def, table: table, policy: policy, entity: entity, compiling: make(chan struct{}, 1), cost: &readCost{}, use: &policyUse{}, served: &atomic.Bool{}}
+	return &template{service: s, def: def, table: table, policy: policy, entity: entity, compiling: make(chan struct{}, 1), cost: &readCost{}, use: &policyUse{}, served: &atomic.Bool{}, joins: &servedJoins{}}
 }
 
 // QueryInfo describes a declared query to operators.

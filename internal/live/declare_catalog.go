@@ -240,11 +240,8 @@ func makePlan(tp *template, t *table, def *row.Table, catalog *resolved) (*plan,
 	if err := checkPolicyColumns(tp.def.Name, tp.policy, def); err != nil {
 		return nil, err
 	}
-	// A query that serves already keeps doing so while a migration replaces a foreign key.
-	if !tp.served.Load() {
-		if err := checkIncludeDirections(q); err != nil {
-			return nil, err
-		}
+	if err := tp.joins.admit(q); err != nil {
+		return nil, err
 	}
 	tp.use.always.shorten(q.Definition.Every)
 	tp.use.ifPartial.shorten(catalog.intervals.forUnknownBoundaries(q))

@@ -143,25 +143,13 @@ func (c *compiling) compileQuery(tp *template) (err error) {
 	}
 	c.Queries[tp.def.Name] = q
 	c.reads = append(c.reads, declaredRead{"query", tp.def.Name, q})
-	return cmp.Or(checkPolicyColumns(tp.def.Name, tp.policy, table), checkIncludeDirections(q))
+	return cmp.Or(checkPolicyColumns(tp.def.Name, tp.policy, table), new(servedJoins).admit(q))
 }
 
 // checkPolicyColumns returns an error if there is a policy, and it could not see all of a row.
 func checkPolicyColumns(name string, policy Policy, table *row.Table) error {
 	if policy != nil && slices.ContainsFunc(table.Columns, func(c row.Column) bool { return c.Unreadable }) {
 		return query.Invalidf("query", name, "a policy needs SELECT on all columns of %s", table.Name)
-	}
-	return nil
-}
-
-// checkIncludeDirections returns an error if an include could join in two directions.
-func checkIncludeDirections(q *query.Query) error {
-	for _, n := range q.AllNested() {
-		if n.Ambiguous {
-			return query.Invalidf("query", q.Definition.Name,
-				"include %s: both tables have the column that by names, and no foreign key says which refers to the other, "+
-					"so it could show the wrong rows: write by: {RELATED_COLUMN: PARENT_COLUMN}, or declare the foreign key", n.Name)
-		}
 	}
 	return nil
 }

@@ -122,6 +122,7 @@ func (d *declarations) replaceReadersLocked(entities []string) {
 			next.generation = d.generation
 			next.cost = tp.cost
 			next.served = tp.served
+			next.joins = tp.joins
 			d.templates[name] = next
 		}
 	}

@@ -58,6 +58,7 @@ func (d *declarations) newVariant(of *template, w variant) *template {
 	tp.generation = of.generation
 	tp.cost = of.cost
 	tp.served = of.served
+	tp.joins = of.joins
 	return tp
 }
 

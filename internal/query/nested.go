@@ -38,6 +38,8 @@ type Nested struct {
 	// Ambiguous means that both tables have the column that [Include.By] names, and no foreign key
 	// says which refers to the other. The parent's column was taken.
 	Ambiguous bool
+	// ForeignKeys counts the declared foreign keys from which the join was found.
+	ForeignKeys int
 
 	Upkeep
 
@@ -56,6 +58,18 @@ type Nested struct {
 
 // Link is a column of the related table and the parent's column that it equals.
 type Link struct{ Child, Parent int }
+
+// JoinedColumns names the columns of the related table and of the parent that the include compares.
+func (n *Nested) JoinedColumns() (names []string) {
+	links := n.Links
+	if n.Through {
+		links = []Link{n.junctionLink}
+	}
+	for _, l := range links {
+		names = append(names, n.Query.Table.Columns[l.Child].Name, n.parent.Table.Columns[l.Parent].Name)
+	}
+	return names
+}
 
 // Aggregate reports whether the include is a value and not rows.
 func (n *Nested) Aggregate() bool { return n.Kind != "one" && n.Kind != "many" }

@@ -60,6 +60,7 @@ func (c *compiler) expandBy(n *Nested, by string, child *row.Table) (on map[stri
 	if onParent {
 		pairs, declared, err := c.reference(parent, by, child)
 		if declared {
+			n.ForeignKeys++
 			return swapped(pairs), err
 		}
 		on, contradiction = swapped(pairs), err
@@ -68,6 +69,7 @@ func (c *compiler) expandBy(n *Nested, by string, child *row.Table) (on map[stri
 		return on, contradiction
 	}
 	pairs, declared, err := c.reference(child, by, parent)
+	n.ForeignKeys += bit(declared)
 	if declared || !onParent {
 		return pairs, err
 	}
@@ -102,7 +104,8 @@ func (c *compiler) relateThrough(n *Nested, through string, child *row.Table) er
 		}
 		name = junction.Columns[i].Name
 		*side.holder = tableColumn{junction, i}
-		pairs, _, err := c.reference(junction, name, side.table)
+		pairs, declared, err := c.reference(junction, name, side.table)
+		n.ForeignKeys += bit(declared)
 		if err != nil {
 			return fmt.Errorf("through names the parent's column first: %w", errors.Unwrap(err))
 		}

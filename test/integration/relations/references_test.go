@@ -167,3 +167,50 @@ func TestRelativeTimeLiteralsFollowTheClock(t *testing.T) {
 		defer testenv.EventuallyWithin(t, 3*time.Minute, "the row whose time has come", func() bool { return idsOf(en) == "1" })
 	}
 }
+
+// A migration may drop a foreign key, and add it again later. Meanwhile an include must keep its
+// join or be refused. It must not fall back to the primary key, which has other rows.
+func TestIncludeNeverChangesItsJoinForADroppedForeignKey(t *testing.T) {
+	t.Parallel()
+	db := openPostgres(t, testenv.Postgres(t))
+	db.exec(`CREATE TABLE team (id integer PRIMARY KEY, number integer UNIQUE, ref integer);
+		CREATE TABLE task (id integer PRIMARY KEY, team_id integer, team_number integer, ref integer);
+		INSERT INTO team VALUES (1, 2, NULL), (2, 1, 1); INSERT INTO task VALUES (1, 1, 1, 1)`)
+	const addKeys = `ALTER TABLE team ADD CONSTRAINT a FOREIGN KEY (ref) REFERENCES task;
+		ALTER TABLE task ADD CONSTRAINT b FOREIGN KEY (team_number) REFERENCES team (number),
+			ADD CONSTRAINT c FOREIGN KEY (team_id) REFERENCES team`
+	db.exec(addKeys)
+	e := &engine{t: t, Engine: run(t, live.Options{Database: db.Database, Audit: 50 * time.Millisecond})}
+	declareTables(t, e, "team", "task")
+	teamBy := map[string]string{"ref": "2", "team_number": "2", "team_id": "1"}
+	for by := range teamBy {
+		def := including("task", query.Include{One: "team", By: by})
+		def.Name = by
+		check(t, e.DeclareOver("task", def, nil))
+	}
+	await := func(by, want string) {
+		t.Helper()
+		testenv.Eventually(t, by+" with "+want, func() bool {
+			en, err := e.Acquire(t.Context(), by, nil, nil)
+			if err != nil {
+				return strings.Contains(err.Error(), want)
+			}
+			defer en.Release()
+			return strings.Contains(string(en.Snapshot().Payload), want)
+		})
+	}
+	awaitTeam := func(by string) { await(by, `"x":{"id":`+teamBy[by]+`}`) }
+	for by := range teamBy {
+		awaitTeam(by)
+	}
+
+	db.exec("ALTER TABLE team DROP CONSTRAINT a; ALTER TABLE task DROP CONSTRAINT b, DROP CONSTRAINT c")
+	await("ref", "has been dropped")
+	await("team_number", "has been dropped")
+	awaitTeam("team_id")
+
+	db.exec(addKeys)
+	for by := range teamBy {
+		awaitTeam(by)
+	}
+}
