@@ -32,3 +32,24 @@ CREATE INDEX CONCURRENTLY ON "public"."profiles" ("editor_id");`
 		t.Errorf("after its script, doctor prints %q", left)
 	}
 }
+
+// A role that can follow no table leaves every page to polling, which --strict must not accept.
+func TestDoctorSaysHowTheRoleGetsTheTablesOfLiveEndpoints(t *testing.T) {
+	t.Parallel()
+	db := newAppDB(t, testenv.Postgres(t), "SELECT 1")
+	db.super(`CREATE TABLE tasks (id int PRIMARY KEY); CREATE TABLE users (id int PRIMARY KEY);
+		CREATE PUBLICATION tidewire; GRANT SELECT ON users TO ` + db.role)
+	config := writeConfig(t, db.config(""))
+	out, _, _ := tw(t, nil, "doctor", "-c", config)
+	if !regexp.MustCompile(`warn.*can follow no table`).MatchString(out) {
+		t.Fatalf("doctor does not warn:\n%s", out)
+	}
+	statements := regexp.MustCompile(`(GRANT|ALTER PUBLICATION) .*;`).FindAllString(out, -1)
+	if len(statements) != 3 {
+		t.Fatalf("doctor prints %q, want one grant and two tables to publish", statements)
+	}
+	db.super(strings.Join(statements, "\n"))
+	if out, _, _ := tw(t, nil, "doctor", "-c", config); strings.Contains(out, "ENDPOINT_SCHEMA") {
+		t.Errorf("after its script, doctor prints:\n%s", out)
+	}
+}

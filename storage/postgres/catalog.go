@@ -341,9 +341,9 @@ func (x *description) unfollowable() string {
 	case x.policyProblem() != "":
 		return x.policyProblem()
 	case !x.Select:
-		return "this role may not read it: GRANT SELECT ON " + q + " TO " + sqltext.Quote(x.Role)
+		return "this role may not read it: " + strings.Join(x.missingGrants(), "; ")
 	case x.NoUsage:
-		return "this role may not use its schema: GRANT USAGE ON SCHEMA " + sqltext.Quote(x.Schema) + " TO " + sqltext.Quote(x.Role)
+		return "this role may not use its schema: " + strings.Join(x.missingGrants(), "; ")
 	case x.blocksWrites() != "":
 		return x.blocksWrites()
 	case x.generatedKey() && x.version < 180000:
@@ -356,6 +356,17 @@ func (x *description) unfollowable() string {
 		return "the publication leaves kinds of changes out: " + publishAll(x.Lacking)
 	}
 	return ""
+}
+
+// missingGrants returns the statements that let the role read the table.
+func (x *description) missingGrants() (statements []string) {
+	if !x.Select {
+		statements = append(statements, "GRANT SELECT ON "+sqltext.QuoteTable(x.name())+" TO "+sqltext.Quote(x.Role))
+	}
+	if x.NoUsage {
+		statements = append(statements, "GRANT USAGE ON SCHEMA "+sqltext.Quote(x.Schema)+" TO "+sqltext.Quote(x.Role))
+	}
+	return statements
 }
 
 // layout describes the table as its rows are delivered.

@@ -256,7 +256,7 @@ var otherDatabase = Finding{CodeOtherDatabase, true, "the replication URL leads 
 func replicationRefused(err error) Finding {
 	switch sqlState(err) {
 	case "42501", "28000":
-		return Finding{CodePrivileges, true, oneLine(err), "ALTER ROLE … REPLICATION, and a line in pg_hba.conf that lets the role connect to the database" + seeHosted}
+		return Finding{CodePrivileges, true, oneLine(err), "ALTER ROLE … REPLICATION for the role in the URL, and a line in pg_hba.conf that lets the role connect to the database" + seeHosted}
 	case "08P01":
 		if strings.Contains(err.Error(), "startup parameter") {
 			return Finding{CodePooler, true, "replication cannot go through this pooler: " + oneLine(err), "set postgres.replication_url to the server itself"}

@@ -135,6 +135,7 @@ func (d *Database) survey(ctx context.Context, role, anonymousRole string, progr
 			x := described[t.Name]
 			if x != nil {
 				t.MissingIdentity = x.missingIdentity()
+				t.MissingAccess = d.missingAccess(*x, t.MayPublish)
 				t.IsPartitioned = x.Kind == "p"
 			}
 			switch {
@@ -156,6 +157,21 @@ func (d *Database) survey(ctx context.Context, role, anonymousRole string, progr
 		progress(done, len(out.Tables))
 	}
 	return out, nil
+}
+
+// missingAccess returns nothing for a table that is unfit for another reason too. Publishing such a
+// table could make its updates fail.
+func (d *Database) missingAccess(x description, mayPublish bool) (statements []string) {
+	statements = x.missingGrants()
+	x.Select = true
+	x.NoUsage = false
+	if x.unfit() != "" {
+		return nil
+	}
+	if x.Published == "" && !mayPublish {
+		statements = append(statements, d.addToPublication(x.name()))
+	}
+	return statements
 }
 
 // SchemaVersion returns a text that changes with the tables, their columns and keys, and enums.

@@ -27,15 +27,26 @@ func (x *examination) endpointSchema(ctx context.Context) {
 		x.failDatabase(err)
 		return
 	}
-	var identities, indexes []string
+	var identities, access, indexes []string
 	for _, t := range db.Tables {
 		if t.MissingIdentity != "" {
 			identities = append(identities, t.MissingIdentity+";")
 		}
+		for _, statement := range t.MissingAccess {
+			if !slices.Contains(access, statement+";") { // Tables share the grant of their schema.
+				access = append(access, statement+";")
+			}
+		}
 		indexes = append(indexes, missingIndexes(db, t)...)
 	}
-	if script := slices.Concat(identities, indexes); script != nil {
-		x.hint(codeEndpointSchema, "database", "database: live endpoints poll tables without a key, and "+
+	script := slices.Concat(identities, access, indexes)
+	canFollow := func(t *survey.Table) bool { return t.Def != nil && t.MissingAccess == nil }
+	switch {
+	case access != nil && !hasDeclarations && !slices.ContainsFunc(db.Tables, canFollow):
+		x.warn(codeEndpointSchema, "database", "database: this role can follow no table, so live endpoints "+
+			"only poll; for the tables that they read, run as their owner:", finding.Script(script))
+	case script != nil:
+		x.hint(codeEndpointSchema, "database", "database: live endpoints poll tables without a key or a grant, and "+
 			"refetch for other tenants across foreign keys without an index; for the tables that they read, run:",
 			finding.Script(script))
 	}

@@ -91,8 +91,9 @@ func describeTable(ctx context.Context, db feed.Database, name row.Name) (*descr
 	}
 	table, err := follow(ctx, place.Name)
 	if errors.Is(err, feed.ErrNoTable) || errors.Is(err, feed.ErrTableUnfit) {
-		_, fix, _ := strings.Cut(err.Error(), feed.ErrTableUnfit.Error()+": ")
-		fix = cmp.Or(fix, err.Error()) // It may say how to publish the table.
+		_, ifUnfit, _ := strings.Cut(err.Error(), feed.ErrTableUnfit.Error()+": ")
+		_, ifUnpublished, _ := strings.Cut(err.Error(), feed.ErrNoTable.Error()+": ")
+		fix := cmp.Or(ifUnfit, ifUnpublished, err.Error())
 		return unfollowed(place.Name, "its changes cannot be followed", fix), nil
 	}
 	if err != nil {
