@@ -8,7 +8,6 @@ import { conversationChannel, type MessagesRow, messages } from '@/tidewire.gen'
 import { Avatar } from './Avatar'
 import { Composer } from './Composer'
 import type { User } from './client'
-import { fetchChat } from './errors'
 import { Gone } from './Gone'
 import { Messages } from './Messages'
 import { useConversation } from './membership'
@@ -27,7 +26,7 @@ interface Props {
 export function Conversation({ id, me, initial }: Props) {
   const row = useConversation(id, me, initial.conversation)
   const query = messages({ conversation: id })
-  const chat = useLiveChat<ChatMessage, MessagesRow>({ id, query, initial: initial.messages, fetch: fetchChat })
+  const chat = useLiveChat<ChatMessage, MessagesRow>({ id, query, initial: initial.messages })
   const { members, setState } = usePresence(room({ id }), null)
   // A phone has room for one of the two.
   const [showsNote, setShowsNote] = useState(false)

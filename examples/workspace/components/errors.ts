@@ -9,9 +9,3 @@ const EXPLANATIONS: Record<string, string> = {
 
 /** Returns a sentence for the user. An error's own message is written for developers. */
 export const explain = ({ code }: { code: string }) => EXPLANATIONS[code] ?? 'Something went wrong.'
-
-/** Makes the chat's requests. A reverse proxy rejects a large one with a page that has no code. */
-export const fetchChat: typeof fetch = async (...request) => {
-  const response = await fetch(...request)
-  return response.status === 413 ? Response.json({ code: 'BODY_TOO_LARGE' }, { status: 413 }) : response
-}

@@ -4,6 +4,7 @@ import { expect, it } from 'vitest'
 import { parseRequest } from '../../src/integrations/ai/action.js'
 import { Draft } from '../../src/integrations/ai/draft.js'
 import { parsePartial } from '../../src/integrations/ai/partial-json.js'
+import { post } from '../../src/integrations/ai/post.js'
 import { endingOf } from '../../src/integrations/ai/rows.js'
 import type { Part } from '../../src/integrations/ai/types.js'
 import { sized } from '../support/settings.js'
@@ -108,4 +109,9 @@ it('accepts any request or rejects it with a cause', () => {
     }
   })
   fc.assert(property, { seed: 1, numRuns: sized(20, 200) })
+})
+
+it("reports a reverse proxy's rejection of a large request", async () => {
+  const fetch = async () => new Response('<h1>413 Request Entity Too Large</h1>', { status: 413 })
+  await expect(post({ fetch }, 'chat', { type: 'release' } as never)).rejects.toMatchObject({ code: 'BODY_TOO_LARGE' })
 })

@@ -80,7 +80,9 @@ async function send(options: EndpointOptions, address: string, request: RequestI
 
 function failureOf(address: string, { status }: Response, text: string): TidewireError {
   const problem = parse(text)
-  return new TidewireError(problem?.code ?? 'APP_UNAVAILABLE', {
+  // A reverse proxy rejects a large attachment with a page that has no code.
+  const codeOfStatus = status === 413 ? 'BODY_TOO_LARGE' : 'APP_UNAVAILABLE'
+  return new TidewireError(problem?.code ?? codeOfStatus, {
     cause: problem?.detail ?? `${address} answered with status ${status}, and not as a chat handler does`,
     reason: problem?.reason,
     retryAfterMs: status >= 500 || status === 429 ? 0 : undefined,
