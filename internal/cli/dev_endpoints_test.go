@@ -45,6 +45,14 @@ func awaitList(t *testing.T, url, list, part string) (body string) {
 	return body
 }
 
+// Adapters look for Tidewire on port 8080, and tests never get that one.
+func TestDevTellsTheBackendOfAnotherPort(t *testing.T) {
+	t.Parallel()
+	path, _ := sqliteFile(t, endpointSchema)
+	d := startDev(t, endpointConfig(path))
+	wantInText(t, d.stdout.String(), "TIDEWIRE_URL="+strings.Replace(d.url, "localhost", "127.0.0.1", 1))
+}
+
 func TestFindingsOfEndpointsFollowAFirstTicketAndLast(t *testing.T) {
 	t.Parallel()
 	path, _ := sqliteFile(t, endpointSchema)

@@ -462,6 +462,9 @@ func (d *dev) greet(port int) {
 	} else if d.now.Load().hasEndpoints {
 		next = "Start your application, and open that address to see its live endpoints."
 	}
+	if d.now.Load().hasEndpoints && port != defaultPort {
+		next += fmt.Sprintf("\nYour backend needs TIDEWIRE_URL=http://127.0.0.1:%d to find this port.", port)
+	}
 	fmt.Fprintf(d.opts.Stdout, `Tidewire dev on %s
 
 Undeclared channels, streams and objects are open. Not for production.

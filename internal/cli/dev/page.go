@@ -36,6 +36,9 @@ type Facts struct {
 	Endpoints   bool            `json:"endpoints"`             // it has a database and a backend key
 }
 
+// defaultPort is where commands and adapters look for Tidewire by themselves.
+const defaultPort = 8080
+
 // devPhone is how other devices of the network open the start page.
 type devPhone struct {
 	Address string `json:"address"` // with the key
@@ -49,7 +52,7 @@ func newDevFacts(d *server.Development, port int, advertised string) Facts {
 	f := Facts{Address: fmt.Sprintf("http://localhost:%d", port), Key: d.Key, Token: d.Page, Program: CalledAs()}
 	f.Snippets = console.Snippets(f.Address, d.Key)
 	f.Command = f.Program + ` pub hello '{"text":"hi"}'`
-	if port != 8080 { // where commands look by themselves
+	if port != defaultPort {
 		f.Command += " --url " + f.Address
 	}
 	if advertised != "" {
