@@ -76,7 +76,7 @@ type Table struct {
 
 	// Publish is the statement that publishes the table, if another role has to run it.
 	Publish string
-	// MissingAccess are the statements with which the owner lets the role read and follow the table.
+	// MissingAccess has the statements that let the role read and follow the table.
 	MissingAccess []string
 	// MissingIdentity is the statement that lets the feed follow a table without a primary key.
 	MissingIdentity string
