@@ -39,7 +39,7 @@ func TestDoctorSaysHowTheRoleGetsTheTablesOfLiveEndpoints(t *testing.T) {
 	db := newAppDB(t, testenv.Postgres(t), "SELECT 1")
 	db.super(`CREATE TABLE tasks (id int PRIMARY KEY); CREATE TABLE users (id int PRIMARY KEY);
 		CREATE PUBLICATION tidewire; GRANT SELECT ON users TO ` + db.role)
-	config := writeConfig(t, db.config(""))
+	config := writeConfig(t, "backend_keys: [{name: b, key: backend-key-0123456789}]\ndatabase: "+db.url)
 	out, _, _ := tw(t, nil, "doctor", "-c", config)
 	if !regexp.MustCompile(`warn.*can follow no table`).MatchString(out) {
 		t.Fatalf("doctor does not warn:\n%s", out)
@@ -48,7 +48,12 @@ func TestDoctorSaysHowTheRoleGetsTheTablesOfLiveEndpoints(t *testing.T) {
 	if len(statements) != 3 {
 		t.Fatalf("doctor prints %q, want one grant and two tables to publish", statements)
 	}
+	withChannels := writeConfig(t, db.config(""))
+	if out, _, _ := tw(t, nil, "doctor", "-c", withChannels); strings.Contains(out, "ENDPOINT_SCHEMA") {
+		t.Errorf("for channels, which need no table, doctor prints:\n%s", out)
+	}
 	db.super(strings.Join(statements, "\n"))
+	db.super("CREATE TABLE withheld (id int PRIMARY KEY)") // It gets no grant, now that the role has tables.
 	if out, _, _ := tw(t, nil, "doctor", "-c", config); strings.Contains(out, "ENDPOINT_SCHEMA") {
 		t.Errorf("after its script, doctor prints:\n%s", out)
 	}

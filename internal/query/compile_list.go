@@ -17,7 +17,8 @@ func (c *compiler) in(t syntax.Test, not bool) *node {
 	byColumn := t.Left.Kind != syntax.IsColumn || slices.ContainsFunc(t.Args, func(o syntax.Operand) bool { return o.Kind == syntax.IsColumn })
 	if t.List {
 		if t.Left.Kind != syntax.IsColumn {
-			if n = c.valueTest(t.Left, opIn, t.Args[0]); not {
+			n = c.valueTest(t.Left, opIn, t.Args[0])
+			if not {
 				n.op = opNotParam
 			}
 			return n

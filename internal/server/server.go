@@ -173,14 +173,13 @@ func (s *Server) WarnEnv(environ func() []string, file []byte) {
 
 // Warn logs settings that the operator may not have intended.
 func (s *Server) Warn() {
-	declared := len(s.cfg.Channels) + len(s.cfg.Documents) + len(s.cfg.DurableStreams) +
-		len(s.cfg.Objects) + len(s.cfg.Queries) + len(s.cfg.Mutations)
+	hasDeclarations := s.cfg.HasDeclarations()
 	servesEndpoints := s.cfg.Database != "" && len(s.cfg.BackendKeys) > 0
 	// Pages present their tickets, so live endpoints alone need no authentication.
-	if !s.open && (declared > 0 || !servesEndpoints) {
+	if !s.open && (hasDeclarations || !servesEndpoints) {
 		s.Log.Warn("no client can connect: auth is not configured. Set auth.jwt, app.ask, auth.api_keys or auth.anonymous in tidewire.yaml, or use `tidewire dev`; see docs/guides/auth.md")
 	}
-	if declared == 0 && !servesEndpoints {
+	if !hasDeclarations && !servesEndpoints {
 		s.Log.Warn("no channels are declared. Add channels to tidewire.yaml, or use `tidewire dev`")
 	}
 	if !s.cfg.HasClaims() {

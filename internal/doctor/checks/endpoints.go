@@ -18,7 +18,7 @@ const codeEndpointSchema = "ENDPOINT_SCHEMA"
 // node knows which tables they read, so the script covers all.
 func (x *examination) endpointSchema(ctx context.Context) {
 	surveyor, canSurvey := feed.As[survey.Surveyor](x.db)
-	hasDeclarations := len(x.cfg.Queries)+len(x.cfg.Entities) > 0
+	hasDeclarations := x.cfg.HasDeclarations() || len(x.cfg.Entities) > 0
 	if !canSurvey || hasDeclarations && len(x.cfg.BackendKeys) == 0 {
 		return
 	}
@@ -39,16 +39,18 @@ func (x *examination) endpointSchema(ctx context.Context) {
 		}
 		indexes = append(indexes, missingIndexes(db, t)...)
 	}
-	script := slices.Concat(identities, access, indexes)
 	canFollow := func(t *survey.Table) bool { return t.Def != nil && t.MissingAccess == nil }
 	switch {
 	case access != nil && !hasDeclarations && !slices.ContainsFunc(db.Tables, canFollow):
 		x.warn(codeEndpointSchema, "database", "database: this role can follow no table, so live endpoints "+
-			"only poll; for the tables that they read, run as their owner:", finding.Script(script))
-	case script != nil:
-		x.hint(codeEndpointSchema, "database", "database: live endpoints poll tables without a key or a grant, and "+
+			"only poll; for the tables that they read, run as their owner:",
+			finding.Script(slices.Concat(identities, access, indexes)))
+	case identities != nil || indexes != nil:
+		// A role that has some tables may lack the others on purpose, so this script grants nothing.
+		// The console names the grant of a table that a page does read.
+		x.hint(codeEndpointSchema, "database", "database: live endpoints poll tables without a key, and "+
 			"refetch for other tenants across foreign keys without an index; for the tables that they read, run:",
-			finding.Script(script))
+			finding.Script(slices.Concat(identities, indexes)))
 	}
 }
 

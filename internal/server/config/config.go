@@ -368,6 +368,11 @@ func (c Config) NodeOptions() node.Options {
 	}
 }
 
+// HasDeclarations reports whether clients can use anything besides live endpoints.
+func (c Config) HasDeclarations() bool {
+	return len(c.Channels)+len(c.Documents)+len(c.DurableStreams)+len(c.Objects)+len(c.Queries)+len(c.Mutations) > 0
+}
+
 // WritesDatabase reports whether Tidewire runs any mutation in the database itself.
 func (c Config) WritesDatabase() bool {
 	return slices.ContainsFunc(c.Mutations, func(m declared.Mutation) bool { return m.Call == "" })
