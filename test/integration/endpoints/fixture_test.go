@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"os"
 	"regexp"
@@ -61,7 +62,9 @@ func startPaced(t *testing.T, db *app.Database, open app.OpenOptions, signals in
 	if len(db.Rows("SELECT 1 FROM marks")) == 0 {
 		db.Exec("INSERT INTO marks VALUES (1, 0)")
 	}
+	open.Logger = logOfFailure(t)
 	opts := tidewire.Options{
+		Logger:   open.Logger,
 		Database: db.Open(open),
 		Backend: auth.NewAPIKeys(map[string]auth.Identity{
 			backendKey: {Subject: "app", Claims: map[string]any{"tidewire.role": "admin"}},
@@ -75,6 +78,18 @@ func startPaced(t *testing.T, db *app.Database, open app.OpenOptions, signals in
 		return status == http.StatusOK
 	})
 	return s
+}
+
+// logOfFailure returns a logger whose lines are printed if the test fails. They show whether a reset
+// of the feed has caused an unexpected signal.
+func logOfFailure(t *testing.T) *slog.Logger {
+	var lines testenv.Buffer
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log("the node's log:\n" + lines.String())
+		}
+	})
+	return slog.New(slog.NewTextHandler(&lines, nil))
 }
 
 var mark = regexp.MustCompile(`\?`)
