@@ -148,7 +148,14 @@ export class Documents {
   #beginAnew(copy: Copy): void {
     this.#unsaved.take(databaseOf(copy))
     const entry = this.#entries.get(copy.name)
-    if (entry && this.#databaseOf(entry) === databaseOf(copy)) this.#restart(entry)
+    if (!entry || this.#databaseOf(entry) !== databaseOf(copy)) return
+    if (entry.store._busy()) {
+      this.#restart(entry)
+      return
+    }
+    // Nobody has it open any more, and another session would make a new copy.
+    this.#entries.delete(entry.name)
+    entry.session?.end()
   }
 
   #restart(entry: Entry): void {
