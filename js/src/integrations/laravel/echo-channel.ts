@@ -1,5 +1,7 @@
 import type { Channel } from '../../channel/channel.js'
 import type { Message } from '../../channel/messages.js'
+import type { RosterState } from '../../channel/presence.js'
+import type { Client } from '../../client/client.js'
 
 // Echo's own signatures take any function.
 type Listener = CallableFunction
@@ -10,6 +12,7 @@ const NOTIFICATION = '.Illuminate\\Notifications\\Events\\BroadcastNotificationC
 
 /** One of Echo's channels. Its methods are bound, because Vue and Alpine call them on proxies. */
 export class EchoChannel {
+  readonly #client: Client
   readonly #channel: Channel
   /** What the name of an event's class begins with. */
   readonly #prefix: string
@@ -18,11 +21,13 @@ export class EchoChannel {
   /** The data of each member, once `here` has been told. */
   #members: Map<string, unknown> | undefined
 
-  constructor(channel: Channel, namespace: string | false, socketId: string) {
+  constructor(client: Client, name: string, namespace: string | false, socketId: string) {
+    const channel = client.channel(name)
+    this.#client = client
     this.#channel = channel
     this.#prefix = namespace ? `${namespace}.`.replaceAll('.', '\\') : ''
     this.#stops.push(channel.on('message', (message) => this.#receive(message, socketId)))
-    if (channel.name.startsWith('presence-')) this.#stops.push(channel.presence(null).close)
+    if (name.startsWith('presence-')) this.#stops.push(channel.presence(null).close)
     // The subscription may be live already, and listeners are added after this returns.
     queueMicrotask(() => {
       const isOpen = this.#stops.length > 0
@@ -91,11 +96,19 @@ export class EchoChannel {
       if (status === 'live') this.#emit('subscribed')
       if (status === 'refused') this.#emit('error', error)
     })
-    const onRoster = roster.subscribe(({ status, members }) => {
-      if (status === 'live') this.#compare(new Map(members.map(({ id, data }) => [id, data])))
-      else this.#members = undefined
+    const onRoster = roster.subscribe((now) => {
+      if (now.status !== 'live') this.#members = undefined
+      else if (this.#members || !this.#awaitsUser(now))
+        this.#compare(new Map(now.members.map(({ id, data }) => [id, data])))
     })
     this.#stops.push(onState, onRoster)
+  }
+
+  /** Echo's `here` includes the user, whose own join may come after the first roster. */
+  #awaitsUser({ members, total, error }: RosterState): boolean {
+    const { user } = this.#client.connection.getSnapshot()
+    const willListUser = user !== undefined && !error && total === members.length
+    return willListUser && !members.some(({ id }) => id === user)
   }
 
   #compare(members: Map<string, unknown>): void {

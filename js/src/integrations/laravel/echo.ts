@@ -34,7 +34,7 @@ export class TidewireConnector {
 
   channel(name: string): EchoChannel {
     if (this.channels[name]) return this.channels[name]
-    this.channels[name] = new EchoChannel(this.#client.channel(name), this.#namespace, this.#socketId)
+    this.channels[name] = new EchoChannel(this.#client, name, this.#namespace, this.#socketId)
     this.#signInIfNeeded()
     return this.channels[name]
   }
