@@ -28,6 +28,7 @@ let application: ChildProcessWithoutNullStreams
 let databaseUrl: string
 let site: string
 let output = ''
+let accounts = 0
 let env: NodeJS.ProcessEnv
 
 beforeAll(async () => {
@@ -114,7 +115,10 @@ async function lookAt(page: Page, name: string, sizes = [PHONE, DESKTOP]): Promi
 }
 
 async function signUp(name: string, errors: string[]): Promise<Page> {
-  const context = await browser.newContext({ viewport: DESKTOP })
+  // Better Auth limits the sign-ups of one address, so each user has their own.
+  accounts++
+  const extraHTTPHeaders = { 'X-Forwarded-For': `192.0.2.${accounts}` }
+  const context = await browser.newContext({ viewport: DESKTOP, extraHTTPHeaders })
   const page = await context.newPage()
   page.on('pageerror', (error) => errors.push(error.message))
   await page.goto(site, { waitUntil: 'networkidle' })

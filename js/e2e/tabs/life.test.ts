@@ -39,6 +39,8 @@ describe('a page that is hidden, frozen, cached, or hangs', () => {
       const owner = await world.tab(setup)
       await world.tab(setup)
       await until('the owner to be hidden', () => owner.eval(() => document.visibilityState === 'hidden'))
+      // In a coordinated mode the second tab connects too, to be ready to take over.
+      await world.witness.until('all connections', () => world.witness.open() === (rung === 'shared' ? 1 : 2))
       const connections = world.witness.connections.length
       // This waits for no event: a silence of several stall budgets is what is tested.
       await sleep(LONG ? 90_000 : 6000)

@@ -1,5 +1,8 @@
 <?php
 
+// OPcache would keep a configuration for two seconds after a test has changed it.
+ini_set('opcache.revalidate_freq', '0');
+
 if ($_SERVER['REQUEST_URI'] === '/app.js') {
     return false;
 }
