@@ -170,7 +170,7 @@ it('an edit that may no longer be saved is marked, until it is discarded in any 
 it('a document that is discarded just after it was closed leaves no copy', async () => {
   const { tab } = await begin()
   const copies = () => tab.evaluate(async () => (await indexedDB.databases()).map(({ name }) => name).join())
-  await tab.evaluate(`void (window.closeDocument = yjs.openDocument('page.0').subscribe(() => {}))`)
+  await tab.evaluate(`void (window.closeDocument = yjs.openDocument('page.0').close)`)
   await expect.poll(copies).toContain('page.0')
   await tab.evaluate(`closeDocument(), yjs.discardDocument('page.0')`)
   await tab.waitForTimeout(300) // A closed document lingers for 100 ms, in which it could make a new copy.
