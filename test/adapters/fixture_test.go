@@ -41,6 +41,9 @@ type fixture struct {
 	schema string
 	// onlyPostgres declares that the driver has no other database.
 	onlyPostgres bool
+	// lacksMariaDB declares that the driver is built on MySQL 9's library, which has no
+	// mysql_native_password and so cannot sign in to MariaDB.
+	lacksMariaDB bool
 	// sessionCookie names the session's cookie. Empty declares that the framework has no sessions.
 	sessionCookie string
 	// savesForJSON declares that only a page's refresh leaves the session alone.

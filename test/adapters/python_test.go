@@ -48,7 +48,8 @@ func gunicorn(t testing.TB, port string) []string {
 
 func djangoUnder(server func(testing.TB, string) []string) fixture {
 	return fixture{
-		command: server,
+		command:      server,
+		lacksMariaDB: true,
 		schema: `CREATE TABLE django_session (session_key varchar(40) PRIMARY KEY,
 				session_data text NOT NULL, expire_date timestamptz NOT NULL);
 			CREATE TABLE c (cache_key varchar(255) PRIMARY KEY, value text NOT NULL, expires timestamptz NOT NULL)`,
@@ -72,6 +73,7 @@ var (
 	djangoASGI = djangoUnder(uvicorn("ASGI=1", "django_app:application"))
 	fastAPI    = fixture{
 		command:       uvicorn("", "fastapi_app:app"),
+		lacksMariaDB:  true,
 		sessionCookie: "session",
 		own:           []check{{"other database", timesAnotherDatabase}},
 	}

@@ -4,7 +4,9 @@ package adapters_test
 
 import (
 	"net/http"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,6 +26,9 @@ func conform(t *testing.T, f fixture) {
 	app.OnKinds(t, func(t *testing.T, kind app.Kind) {
 		if kind != app.Postgres && f.onlyPostgres {
 			t.Skip("the driver has only PostgreSQL")
+		}
+		if kind == app.MySQL && f.lacksMariaDB && strings.HasSuffix(os.Getenv("TIDEWIRE_TEST_MYSQLD"), "mariadbd") {
+			t.Skip("the driver cannot sign in to MariaDB")
 		}
 		checks := []check{{"integer", signalsByInteger}}
 		if kind == app.Postgres {
