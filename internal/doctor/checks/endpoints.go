@@ -46,7 +46,7 @@ func (x *examination) endpointSchema(ctx context.Context) {
 			"only poll; for the tables that they read, run as their owner:",
 			finding.Script(slices.Concat(identities, access, indexes)))
 	case identities != nil || indexes != nil:
-		// A role that has some tables may lack the others on purpose, so this script grants nothing.
+		// A role that has some tables may lack the others on purpose, so this grants nothing.
 		// The console names the grant of a table that a page does read.
 		x.hint(codeEndpointSchema, "database", "database: live endpoints poll tables without a key, and "+
 			"refetch for other tenants across foreign keys without an index; for the tables that they read, run:",

@@ -3,7 +3,7 @@ import type { Client } from '../../src/client/client.js'
 import { TidewireConnector } from '../../src/integrations/laravel/echo.js'
 import { createStore } from '../../src/util/observable.js'
 
-/** Joins a presence channel as bob. The returned function shows a roster, and returns all events. */
+/** Joins a presence channel as bob. The result shows a roster, and returns all events. */
 async function join() {
   const roster = createStore({ status: 'connecting', members: [] as object[], total: 0 })
   const state = createStore({ status: 'live' })

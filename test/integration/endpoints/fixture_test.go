@@ -80,8 +80,8 @@ func startPaced(t *testing.T, db *app.Database, open app.OpenOptions, signals in
 	return s
 }
 
-// logOfFailure returns a logger whose lines are printed if the test fails. They show whether a reset
-// of the feed has caused an unexpected signal.
+// logOfFailure returns a logger whose lines are printed if the test fails. They show whether a
+// reset of the feed has caused an unexpected signal.
 func logOfFailure(t *testing.T) *slog.Logger {
 	var lines testenv.Buffer
 	t.Cleanup(func() {
