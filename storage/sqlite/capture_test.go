@@ -208,7 +208,10 @@ func TestTheLogOfChangesIsTheTable(t *testing.T) {
 				r := newReplica(t, db, tables...)
 				var done []string
 				changed := 0
-				rounds := testenv.Size(min(captureRounds, 40), captureRounds)
+				rounds := testenv.Size(40, 200)
+				if testenv.Race { // It makes SQLite some fifty times slower.
+					rounds = 10
+				}
 				for range rounds {
 					statements := captureTransaction(random)
 					for _, sql := range statements {

@@ -149,6 +149,9 @@ func passesAStream(t *testing.T, s *site) {
 }
 
 func timesALargeRequest(t *testing.T, s *site) {
+	if testenv.Race {
+		t.Skip("with the race detector, the node analyzes 1 MiB for longer than an adapter waits")
+	}
 	small := s.gateway.registrationOf(t, s.get(t, "/many?v=3&pad=900", live))
 	equal(t, "the timer for 3 statements", len(small.Timed) > 0, false)
 	large := s.gateway.registrationOf(t, s.get(t, "/many?v=1200&pad=900", live))

@@ -533,6 +533,10 @@ func exact(t *testing.T, b *bench) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	seed := testenv.Seed(t)
+	exactReads := 2000
+	if testenv.Race { // It makes embedded databases many times slower.
+		exactReads = 400
+	}
 	// Writers and readers keep pace: each transaction allows two reads, and each read allows one
 	// transaction.
 	turns, reads := make(chan struct{}, exactReads+exactLead), make(chan struct{}, 2*(exactReads+exactLead))
