@@ -45,7 +45,12 @@ func TestHealthTurnsRedWhileTheServerHangs(t *testing.T) {
 		if err := s.Process.Signal(step.signal); err != nil {
 			t.Fatal(err)
 		}
-		if step.signal == syscall.SIGKILL {
+		switch step.signal {
+		case syscall.SIGSTOP: // The process may still answer until all its threads have stopped.
+			if _, err := syscall.Wait4(s.Process.Pid, nil, syscall.WUNTRACED, nil); err != nil {
+				t.Fatal(err)
+			}
+		case syscall.SIGKILL:
 			<-s.ended
 		}
 		health(step.signal.String(), step.want)
