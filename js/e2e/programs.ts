@@ -59,7 +59,11 @@ const PROGRAMS = [
   // Only a long run installs Rails.
   { name: 'Rails', installed: process.env.TIDEWIRE_TEST_LONG !== '1' || inPath('puma'), files: ['guide-rails'] },
   { name: 'python3', installed: inPath('python3'), files: ['dev', 'backend-languages'] },
-  { name: 'micromamba', installed: inPath('micromamba'), files: ['guide-django', 'live-endpoints-drivers'] },
+  {
+    name: 'micromamba',
+    installed: inPath('micromamba'),
+    files: ['django-admin', 'guide-django', 'live-endpoints-drivers'],
+  },
   { name: 'curl', installed: inPath('curl'), files: ['dev'] },
 ]
 
