@@ -135,13 +135,13 @@ it('the first merge keeps the work of inline scripts', async () => {
   expect([await tab.innerHTML('#chart'), tab.problems]).toEqual([chart, []])
 })
 
-it('a lost page reloads, unless its user has typed', async () => {
-  const [idle, typing] = [await open('/plain/30'), await open('/plain/30')]
-  await typing.getByLabel('Note').fill('mine')
+it('a lost page says so, and keeps what its user has typed', async () => {
+  const tab = await open('/strict/30')
+  await tab.getByLabel('Note').fill('mine')
   await add(30, 'secret')
-  await idle.getByText('Sign in').waitFor()
-  await stateOf(typing).toBe('ended')
-  expect(await typing.getByLabel('Note').inputValue()).toBe('mine')
+  await tab.getByText('This page is no longer available.').waitFor()
+  await stateOf(tab).toBe('ended')
+  expect([await tab.getByLabel('Note').inputValue(), tab.problems]).toEqual(['mine', []])
 })
 
 it('a page that writes is paused', async () => {

@@ -15,7 +15,8 @@ export async function compress(file, kind) {
     module: kind !== 'script',
     compress: { passes: 3, inline: 1, reduce_funcs: false, sequences: false, hoist_vars: kind !== 'part' },
     mangle: kind !== 'part',
-    format: { beautify: kind === 'part', indent_level: 2, preserve_annotations: kind === 'part' },
+    // A classic script is read in the encoding of its page, unless its response names one.
+    format: { ascii_only: kind === 'script', beautify: kind === 'part', indent_level: 2, preserve_annotations: kind === 'part' },
     sourceMap: mapped && { content: readFileSync(map, 'utf8'), url: basename(map) },
   })
   writeFileSync(file, code)

@@ -1,5 +1,6 @@
 // Reads and changes single nodes for the merge.
-import { isRow, TICK } from './match.js'
+import { TICK, textOf } from './fields.js'
+import { childrenOf, isElement, type Pairs } from './identity.js'
 
 /** The properties of a field's state, and of its default. */
 const VALUE = ['value', 'defaultValue'] as const
@@ -13,63 +14,37 @@ export function dropScripts(root: Element): void {
   for (const element of root.querySelectorAll('script,noscript')) element.remove()
 }
 
-export const textOf = (node: Node | undefined): string => node?.textContent?.replace(/\s+/g, ' ').trim() ?? ''
+/** Reports whether a node is more than white space, a comment or a script. */
+export const isContent = (node: Node): boolean =>
+  isElement(node) ? !node.matches('script,noscript') : node instanceof Text && textOf(node) !== ''
 
 /** Returns markup without its hidden fields, whose tokens differ in each response. */
 const withoutHidden = (html: string): string => html.replace(/<input[^>]* type="hidden"[^>]*>/g, '')
 export const contentOf = (element: Element): string => withoutHidden(element.innerHTML)
-export const markupOf = (node: Node) => (node instanceof Element ? withoutHidden(node.outerHTML) : node.nodeValue)
+export const markupOf = (node: Node): string => (isElement(node) ? withoutHidden(node.outerHTML) : textOf(node))
 
-/** Reports whether an element looks like a record. */
-export function isItem(element: Element): boolean {
-  const isAlike = (other: Element | null) =>
-    other?.localName === element.localName && other.className === element.className
-  const hasLink = element.querySelector('a[href]:not([href^="#"])') !== null
-  return isRow(element) || hasLink || isAlike(element.previousElementSibling) || isAlike(element.nextElementSibling)
+/** Returns the names of the attributes in which two versions of an element differ. */
+export function changedAttributes(old: Element, next: Element): string[] {
+  const names = new Set([...old.getAttributeNames(), ...next.getAttributeNames()])
+  return [...names].filter((name) => old.getAttribute(name) !== next.getAttribute(name) && name !== 'nonce')
 }
 
-/** Trix, the editor of Rails, reads its hidden field only once, and would save its old text. */
-export function updateEditor(next: Element): void {
-  const [id, value] = [next.getAttribute('id'), next.getAttribute('value')]
-  if (!id) return
-  const editor = document.querySelector(`trix-editor[input="${CSS.escape(id)}"]`)
-  if (editor) Object.assign(editor, { value: value ?? '' })
-}
-
-/** Removes the first of some elements that shows the same as a node. */
-export function removeCopies(elements: Set<Element>, node: Node): void {
-  if (!elements.size || !(node instanceof Element)) return
-  const [id, text] = [node.getAttribute('id'), textOf(node)]
-  const isSame = (one: Element) => (id ? one.getAttribute('id') === id : text !== '' && textOf(one) === text)
-  const same = [...elements].find((one) => one.localName === node.localName && isSame(one))
-  if (!same) return
-  detach(same)
-  elements.delete(same)
-}
-
-export function updateAttributes(live: Element, old: Element, next: Element): void {
-  for (const name of new Set([...old.getAttributeNames(), ...next.getAttributeNames()])) {
-    const attribute = next.getAttributeNode(name)
-    if (old.getAttribute(name) === next.getAttribute(name) || name === 'nonce') continue
-    if (name === 'class') {
-      live.classList.remove(...[...old.classList].filter((one) => !next.classList.contains(one)))
-      live.classList.add(...[...next.classList].filter((one) => !old.classList.contains(one)))
-    } else if (attribute) {
-      // Unlike `setAttribute`, this takes names such as `@click`.
-      live.setAttributeNode(document.importNode(attribute))
-    } else {
-      live.removeAttribute(name)
-    }
+/** Gives an element and its copy an attribute of their new version. A script's classes stay. */
+export function updateAttribute(live: Element, old: Element, next: Element, name: string): void {
+  if (name === 'class') {
+    live.classList.remove(...[...old.classList].filter((one) => !next.classList.contains(one)))
+    live.classList.add(...[...next.classList].filter((one) => !old.classList.contains(one)))
+  } else {
+    copyAttribute(live, next, name)
   }
+  copyAttribute(old, next, name)
 }
 
-/** Gives an element exactly the attributes of another. */
-export function copyAttributes(to: Element, from: Element): void {
-  for (const name of to.getAttributeNames()) if (!from.hasAttribute(name)) to.removeAttribute(name)
-  for (const name of from.getAttributeNames()) {
-    if (to.getAttribute(name) === from.getAttribute(name)) continue
-    to.setAttributeNode(to.ownerDocument.importNode(from.getAttributeNode(name) as Attr))
-  }
+function copyAttribute(to: Element, from: Element, name: string): void {
+  const attribute = from.getAttributeNode(name)
+  // Unlike `setAttribute`, this takes every name that the parser does.
+  if (attribute) to.setAttributeNode(to.ownerDocument.importNode(attribute))
+  else to.removeAttribute(name)
 }
 
 /**
@@ -77,14 +52,14 @@ export function copyAttributes(to: Element, from: Element): void {
  * value. A field that has ever been edited would not follow its default by itself.
  */
 export function newValueOf(live: Node, old: Element, next: Element): object | undefined {
-  if (!next.matches('input:not([type=file]),textarea,option')) return undefined
+  if (!next.matches('input:not([type=file],[type=hidden]),textarea,option')) return undefined
   const isTick = next.matches(TICK)
   const [name, standard] = next.matches('option') ? SELECTED : isTick ? CHECKED : VALUE
   const [current, was, is] = [Reflect.get(live, name), Reflect.get(old, standard), Reflect.get(next, standard)]
   return current === was && was !== is ? { [name]: is } : undefined
 }
 
-/** Puts a node behind another, or first. Where the browser can, a moved one keeps its focus. */
+/** Puts a node behind another, or first. Where the browser can, a moved one keeps its state. */
 export function place(parent: Element, node: Node, previous: Node | undefined): void {
   const following = previous ? previous.nextSibling : parent.firstChild
   if (node === following) return
@@ -104,14 +79,33 @@ export function detach(node: Node): void {
   node.parentNode?.removeChild(node)
 }
 
-/** Returns the child of an element in the page that has a node's id. */
-export function namesakeIn(parent: Element, node: Node): Element | undefined {
-  const found = node instanceof Element ? document.getElementById(node.getAttribute('id') ?? '') : null
-  return found?.parentNode === parent ? found : undefined
+/** The last element of a sequence that has kept its order. */
+interface Run {
+  readonly old: Node
+  readonly index: number
+  readonly before: Run | undefined
 }
 
-/** Reports whether a node has a text, and is neither a row nor leads to a record. */
-export function mayBeMessage(node: Node): boolean {
-  const leadsOn = node instanceof Element && node.querySelector('a[href]:not([href^="#"]),form,input')
-  return node instanceof Element && !isRow(node) && !node.matches('a,option') && !leadsOn && textOf(node) !== ''
+/**
+ * Returns the most old elements that have kept their order, so that the fewest must move. If the
+ * last of the rows a, b, c comes first, those are a and b. The element `fixed` is always among
+ * them, because a move takes its focus in some browsers.
+ */
+export function unmovedOf(oldParent: Element, newParent: Element, pairs: Pairs, fixed: Node | undefined): Set<Node> {
+  const indexes = new Map<Node | undefined, number>(childrenOf(oldParent).map((old, index) => [old, index]))
+  const inNewOrder = childrenOf(newParent).flatMap((next) => pairs.get(next) ?? [])
+  const fixedPosition = inNewOrder.indexOf(fixed as ChildNode)
+  // Of all rising sequences with n + 1 elements so far, the lowest one ends with `ends[n]`.
+  const ends: Run[] = []
+  for (const [position, old] of inNewOrder.entries()) {
+    const index = indexes.get(old) as number
+    const passesFixed = fixedPosition >= 0 && position < fixedPosition !== index < (indexes.get(fixed) as number)
+    if (passesFixed) continue
+    let length = ends.length
+    while ((ends[length - 1]?.index ?? -1) > index) length--
+    ends[length] = { old, index, before: ends[length - 1] }
+  }
+  const unmoved = new Set<Node>()
+  for (let run = ends.at(-1); run; run = run.before) unmoved.add(run.old)
+  return unmoved
 }

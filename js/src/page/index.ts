@@ -1,57 +1,118 @@
-// The script that an adapter adds to each page. It waits for the page's ticket, and merges what the
-// server has changed. The server embeds it, and serves it at /v1/page.js.
+// The script that an adapter adds to each page. It waits for the page's ticket, and then merges
+// what the server has changed, or offers a refresh. The server embeds it as /v1/page.js.
+import { type Origin, originOfLoad } from '../merge/answer.js'
+import { onEdit } from '../merge/edits.js'
 import { watchScripts } from '../merge/loading.js'
 import { Merge } from '../merge/merge.js'
-import { refresherOf } from '../refetch/refresher.js'
-import { LivePage } from './live-page.js'
+import { Notice } from '../notice/notice.js'
+import { refresherAt } from '../refetch/refresher.js'
+import { adaptDjangoAdmin } from './django-admin.js'
+import { on } from './events.js'
+import { Hand } from './hand.js'
+import { Listeners } from './listeners.js'
+import { LivePage, type Tab } from './live-page.js'
+import { holdSubmissions } from './submission.js'
+import { beginWrite, watchWrites } from './writes.js'
 
 const TICKET = 'Tidewire-Ticket'
 const VISIT_MS = 1000
 const metaOf = () => document.querySelector<HTMLMetaElement>('meta[name=tidewire]')
 let url: string | undefined
 let page: LivePage | undefined
-/** The body that Turbo is about to show, from before its scripts have run. */
-let visit: { readonly body: Element; readonly merge: Merge } | undefined
+
+const notice = new Notice(() => page?.merge.hasInput() ?? false)
+const tab: Tab = {
+  notice,
+  hand: new Hand(() => notice.explain({ reason: 'moved' })),
+  listeners: new Listeners(() => notice.explain({ reason: 'unbound' })),
+}
 
 /**
  * Begins anew with the body that a load or a visit has brought. Without a ticket, it is not live.
+ * Without an `exact` merge, the copy has the work of the page's scripts, which no second response
+ * has. That body is therefore treated as an answer.
  */
 function begin(ticket: string | null | undefined, exact?: Merge): void {
   url ??= metaOf()?.dataset.url
   page?.stop()
-  page = ticket && url ? new LivePage(refresherOf(url), ticket, exact) : undefined
+  page = undefined
+  if (ticket && url) page = new LivePage(refresherAt(url), ticket, exact ?? new Merge(document.body, 'answer'), tab)
 }
 
-function on(types: string, listener: (event: CustomEvent) => void): void {
-  for (const type of types.split(' ')) addEventListener(type, listener as EventListener, true)
+function followTurbo(): void {
+  let origin: Origin = 'request'
+  /** The body that Turbo is about to show, from before its scripts have run. */
+  let visit: { readonly body: Element; readonly merge: Merge } | undefined
+  on('turbo:visit turbo:before-fetch-response', ({ detail }) => {
+    if (detail.action === 'restore' || detail.fetchResponse?.redirected) origin = 'answer'
+  })
+  on('turbo:before-render', ({ detail: { newBody } }) => {
+    visit = { body: newBody, merge: new Merge(newBody, origin) }
+    origin = 'request'
+  })
+  on('turbo:render', () => {
+    begin(metaOf()?.content, visit?.body === document.body ? visit.merge : undefined)
+    visit = undefined
+  })
 }
 
-on('submit', () => page?.submitting(true))
-on('turbo:submit-end htmx:afterRequest htmx:after:request', () => page?.submitting(false))
-// The field has its new value only after the event.
-on('input change reset', () => setTimeout(() => page?.edited()))
-on('turbo:before-render', ({ detail: { newBody } }) => {
-  visit = { body: newBody, merge: new Merge(newBody) }
-})
-on('turbo:render', () => {
-  begin(metaOf()?.content, visit?.body === document.body ? visit.merge : undefined)
-  visit = undefined
-})
-// A visit of htmx replaces the body's children, and leaves the head with its old ticket. Versions 2
-// and 4 report that by different events.
-on('htmx:afterSwap', ({ detail: { target, xhr } }) => target === document.body && begin(xhr?.getResponseHeader(TICKET)))
-on('htmx:after:swap', ({ detail: { ctx } }) => ctx.target === document.body && begin(ctx.response?.headers.get(TICKET)))
-on('htmx:historyRestore', () => begin('none'))
-// Turbo and htmx change the address before they bring its page, so they get some time for that.
-const noteAddress = () => setTimeout(() => page?.navigated(), VISIT_MS)
-on('popstate htmx:pushedIntoHistory htmx:after:history:update', noteAddress)
-Object(globalThis).navigation?.addEventListener('currententrychange', noteAddress)
+/**
+ * A visit of htmx replaces the body's children, and leaves the head with its old ticket. Any other
+ * GET fills a region from another address. Versions 2 and 4 report both by different events.
+ */
+function followHtmx(): void {
+  function leaveAlone(region: EventTarget | null): void {
+    if (region !== document.body) page?.merge.leaveAlone(region as Element)
+  }
+  on('htmx:afterSwap', ({ target, detail }) => {
+    if (detail.target === document.body) begin(detail.xhr?.getResponseHeader(TICKET))
+    else if (detail.requestConfig?.verb === 'get') leaveAlone(target)
+  })
+  on('htmx:historyRestore', () => begin('none'))
 
-if (document.readyState === 'loading') {
+  const fills = new WeakSet<object>()
+  on('htmx:before:swap', ({ detail: { ctx, tasks } }) => {
+    if (ctx.request?.method === 'GET') for (const task of tasks) fills.add(task)
+  })
+  on('htmx:before:settle', ({ target, detail }) => fills.has(detail.task) && leaveAlone(target))
+  on(
+    'htmx:after:swap',
+    ({ detail: { ctx } }) => ctx.target === document.body && begin(ctx.response?.headers.get(TICKET)),
+  )
+}
+
+function followAddress(): void {
+  // Turbo and htmx change the address before they bring its page, so they get some time for that.
+  const noteAddress = () => setTimeout(() => page?.navigated(), VISIT_MS)
+  on('popstate htmx:pushedIntoHistory htmx:after:history:update', noteAddress)
+  Object(globalThis).navigation?.addEventListener('currententrychange', noteAddress)
+}
+
+function followLoad(): void {
+  if (document.readyState !== 'loading') {
+    begin(metaOf()?.content)
+    return
+  }
   const stopWatching = watchScripts()
+  function beginExactly(): void {
+    const origin = originOfLoad()
+    // The user's write may have led here.
+    if (origin === 'answer') beginWrite()()
+    begin(metaOf()?.content, new Merge(document.body, origin, stopWatching()))
+  }
   // This event comes after the parser has ended, and before deferred scripts run.
-  const beginExactly = () => begin(metaOf()?.content, new Merge(document.body, stopWatching()))
   document.addEventListener('readystatechange', beginExactly, { once: true })
-} else {
-  begin(metaOf()?.content)
 }
+
+// A held submission is no write, so its listener comes first.
+holdSubmissions(
+  () => page?.conflicts ?? [],
+  (offer) => notice.explain(offer),
+)
+watchWrites(() => url && refresherAt(url).wake())
+onEdit(() => page?.update())
+adaptDjangoAdmin()
+followTurbo()
+followHtmx()
+followAddress()
+followLoad()

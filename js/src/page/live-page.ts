@@ -1,169 +1,200 @@
-import { editedScopes } from '../merge/edits.js'
-import { FLASH_MS, Merge } from '../merge/merge.js'
-import { coverageOf } from '../refetch/answers.js'
+import type { Conflict } from '../merge/conflicts.js'
+import { recordsIn } from '../merge/identity.js'
+import type { Merge } from '../merge/merge.js'
+import { contentOf, dropScripts } from '../merge/nodes.js'
+import type { Notice, Offer } from '../notice/notice.js'
+import { coverageOf, type Outcome } from '../refetch/answers.js'
 import { Follower, type Reason, type RefreshState, type Subject } from '../refetch/follower.js'
 import type { Refresher } from '../refetch/refresher.js'
-import { createTimer } from '../util/timer.js'
+import type { Hand } from './hand.js'
+import type { Listeners } from './listeners.js'
+import { Screen } from './screen.js'
+import { writesEndAt } from './writes.js'
 
 /** The ticket of a page whose request has written, so that a refresh would repeat an action. */
 const PAUSED = 'paused'
 const TIMEOUT_MS = 25_000
-/** With these, the user has lost the page. */
-const LOST = [401, 403, 404, 410]
-/** A refresh during a submission could consume the flash message of the next page. */
-const SUBMISSION_MS = 5000
+const ASSET = ':is(script[src],script[type=importmap],link[rel=stylesheet]):not(noscript *)'
 
-const addressOf = (url: string) => url.replace(/#.*/, '')
+const addressNow = () => location.href.replace(/#.*/, '')
 
-/** Refreshes the body that the browser shows, until a visit replaces it. */
+/** Returns what names a page's scripts and styles. */
+const assetsOf = (page: Document): string[] =>
+  [...page.querySelectorAll<HTMLScriptElement & HTMLLinkElement>(ASSET)].map((one) => one.src || one.href || one.text)
+
+/** What outlasts the visits of a tab. */
+export interface Tab {
+  readonly hand: Hand
+  readonly listeners: Listeners
+  readonly notice: Notice
+}
+
+/** Why a page makes no further request. */
+interface End {
+  readonly state: 'paused' | 'ended'
+  readonly offer: Offer | undefined
+}
+
+/** One request for the page. */
+interface Refresh {
+  readonly request: XMLHttpRequest
+  readonly reason: Reason
+  readonly address: string
+  readonly startedAt: number
+  /** The latest signal from before the request. */
+  readonly after: string | undefined
+}
+
+/** Refreshes the body that the browser shows, until a visit replaces it. It never reloads. */
 export class LivePage implements Subject {
   readonly name = location.pathname
   readonly isRepeatable = true
-  readonly keepsText = true
+  readonly merge: Merge
 
   readonly #refresher: Refresher
+  readonly #notice: Notice
   readonly #follower: Follower
-  readonly #merge: Merge
-  /** Whether the merge's copy is known to be the server's HTML. */
-  readonly #isExact: boolean
-  readonly #loadedAddress = addressOf(location.href)
-  readonly #flashTimer = createTimer()
+  readonly #screen: Screen
+  readonly #assets = assetsOf(document)
   /** The address for which the page has, or has asked for, its ticket. */
-  #address = this.#loadedAddress
-  /** The server's last version, once it has been fetched. */
-  #latest: Document | undefined
-  #request: XMLHttpRequest | undefined
-  #title = document.title
-  #submittedUntil = 0
-  #state: RefreshState | 'ended' | undefined
+  #address = addressNow()
+  #refresh: Refresh | undefined
+  #state: RefreshState | undefined
+  #end: End | undefined
 
-  /** `exact` is a merge whose copy lacks the work of the page's scripts. */
-  constructor(refresher: Refresher, ticket: string, exact: Merge | undefined) {
-    this.#merge = exact ?? new Merge(document.body)
-    this.#isExact = exact !== undefined
+  constructor(refresher: Refresher, ticket: string, merge: Merge, { hand, listeners, notice }: Tab) {
+    this.merge = merge
     this.#refresher = refresher
-    this.#follower = new Follower(refresher, this, {})
+    this.#notice = notice
+    // Any request for a page may have an effect that nobody sees, so even the first check is late.
+    this.#follower = new Follower(refresher, this, { isBlind: true })
+    this.#screen = new Screen(merge, {
+      hand,
+      listeners,
+      fetchAgain: () => this.#follower.lacksTicket(),
+      report: () => this.#report(),
+      fail: () => this.#finish('ended', { reason: 'changed' }),
+      isShown: () => this.#address === addressNow(),
+    })
     this.#follower.show()
-    this.#follow(ticket, undefined, this.#merge.text)
-    this.#flashTimer._set(FLASH_MS + 1, () => this.#show())
+    if (ticket === PAUSED) this.#pause(undefined)
+    else this.#follow(ticket, undefined, undefined)
   }
 
+  /** The fields of the user's forms that have new values on the server. */
+  get conflicts(): readonly Conflict[] {
+    return this.#screen.conflicts
+  }
+
+  /** Ends the refreshes, because the browser shows another page. */
   stop(): void {
-    this.#follower.hide()
-    this.#flashTimer._clear()
-    this.#request?.abort()
-    this.#request = undefined
-    this.#latest = undefined
-    this.onState(undefined)
+    this.#finish('ended', undefined)
+    this.#notice.clear()
+    delete document.documentElement.dataset.tidewireState
   }
 
-  /** Notes that a form's submission has begun, or has ended without a visit. */
-  submitting(isUnderWay: boolean): void {
-    this.#submittedUntil = isUnderWay ? performance.now() + SUBMISSION_MS : 0
-    this.#refresher.wake()
-  }
-
-  /** Shows the changes that have waited for a form, if the user has undone the edits. */
-  edited(): void {
-    if (this.#merge.isHolding) this.#show()
+  /** Merges what has waited for the user's work, if that has ended. */
+  update(): void {
+    this.#screen.update()
   }
 
   /** Gets the ticket for another address, if a script has changed that. */
   navigated(): void {
-    if (this.#address === addressOf(location.href) || !this.#follower.state) return
-    this.#address = addressOf(location.href)
-    this.#latest = undefined
+    if (this.#address === addressNow() || this.#end) return
+    this.#address = addressNow()
+    this.#screen.stop()
     this.#follower.lacksTicket()
   }
 
   startAt(dueAt: number): number {
-    return Math.max(dueAt, this.#submittedUntil)
+    return Math.max(dueAt, writesEndAt(), this.merge.readyAt)
   }
 
   refetch(reason: Reason): void {
-    const after = this.#refresher.signals.latest
-    const address = addressOf(location.href)
+    this.navigated()
     // Unlike DOMParser, this needs no policy under Trusted Types, and it knows the page's encoding.
     const request = new XMLHttpRequest()
-    this.#request = request
+    const after = this.#refresher.signals.latest
+    const refresh = { request, reason, address: this.#address, startedAt: performance.now(), after }
+    this.#refresh = refresh
     this.#follower.began(reason)
-    request.open('GET', address)
+    request.open('GET', refresh.address)
     request.responseType = 'document'
     request.timeout = TIMEOUT_MS
     request.setRequestHeader('Tidewire-Live', 'page')
     request.setRequestHeader('Accept', 'text/html')
     request.setRequestHeader('Cache-Control', 'no-cache')
     request.onloadend = () => {
-      if (this.#request !== request) return
-      try {
-        if (address === addressOf(location.href)) this.#receive(request, reason, after)
-        else this.#follower.abandoned()
-      } catch (error) {
-        // After half a merge, the copy no longer says what the page shows.
-        this.stop()
-        this.onState('ended')
-        throw error
-      }
+      if (this.#refresh !== refresh) return
+      if (refresh.address === addressNow()) this.#receive(refresh)
+      else this.#follower.abandoned()
     }
     request.send()
   }
 
-  onState(state: RefreshState | 'ended' | undefined): void {
+  onState(state: RefreshState): void {
     this.#state = state
-    const { dataset } = document.documentElement
-    if (state) dataset.tidewireState = state !== 'ended' && this.#merge.isHolding ? 'paused' : state
-    else delete dataset.tidewireState
+    this.#report()
   }
 
-  #receive(request: XMLHttpRequest, reason: Reason, after: string | undefined): void {
+  #receive({ request, reason, address, startedAt, after }: Refresh): void {
     const { status, responseURL, responseXML: page } = request
     const get = (name: string) => request.getResponseHeader(name)
+    const ticket = get('Tidewire-Ticket')
     this.#refresher.observe({ status, headers: { get } })
-    const isRedirected = get('Tidewire-Redirect') || (status === 200 && responseURL !== addressOf(location.href))
-    if (isRedirected || LOST.includes(status)) {
-      this.#lose()
-    } else if (status !== 200 || !page?.body) {
-      this.#follower.ended({ coverage: coverageOf(status), tickets: [] })
+    if (coverageOf(status) === 'failed') {
+      this.#follower.ended({ coverage: 'failed', tickets: [] })
+    } else if (status !== 200 || responseURL !== address || !page?.body) {
+      // An adapter turns a redirect into status 204.
+      this.#finish('ended', { reason: 'unavailable' })
+    } else if (ticket === PAUSED) {
+      dropScripts(page.body)
+      this.#pause(contentOf(page.body) === contentOf(this.merge.latest) ? this.#screen.offer : { reason: 'changed' })
+    } else if (this.#hasNewAssets(page)) {
+      this.#finish('ended', { reason: 'deployed' })
     } else {
-      const before = this.#merge.text
-      this.#latest = page
-      this.#show(reason === 'check' && !this.#isExact)
-      this.#follow(get('Tidewire-Ticket'), after, before)
+      dropScripts(page.body)
+      const records = reason === 'check' ? ([recordsIn(this.merge.latest), recordsIn(page.body)] as const) : undefined
+      this.#follow(ticket, after, records)
+      this.#screen.receive(page.body, startedAt, reason === 'ticket')
     }
   }
 
-  #follow(ticket: string | null, after: string | undefined, before: string): void {
-    if (ticket === PAUSED) {
-      console.warn("tidewire: this page is not refreshed, because its request writes; see Tidewire's console")
-      this.#follower.forget()
-      this.onState('paused')
-      return
-    }
+  /** New markup would meet the old styles and scripts. */
+  #hasNewAssets(page: Document): boolean {
+    // A script may have removed its own element.
+    const loaded = performance.getEntriesByType('resource').map(({ name }) => name)
+    const known = [...this.#assets, ...assetsOf(document), ...loaded]
+    return assetsOf(page).some((asset) => !known.includes(asset))
+  }
+
+  #follow(ticket: string | null, after: string | undefined, data: Outcome['data']): void {
     const tickets = ticket ? [{ ticket, after }] : []
-    this.#follower.ended({ coverage: ticket ? 'complete' : 'missing', tickets, data: [before, this.#merge.text] })
+    this.#follower.ended({ coverage: ticket ? 'complete' : 'missing', tickets, data })
   }
 
-  #show(isCheck = false): void {
-    const page = this.#latest
-    if (!page) return
-    // A script may have added to the title.
-    if (page.title !== this.#title) document.title = page.title
-    this.#title = page.title
-    this.#merge.apply(page.body, { isCheck })
-    const { added } = this.#merge
-    for (const element of added) Object(globalThis).htmx?.process(element)
-    this.onState(this.#state)
-    document.dispatchEvent(new CustomEvent('tidewire:morph', { detail: { added } }))
+  #pause(offer: Offer | undefined): void {
+    console.warn("tidewire: this page is not refreshed, because its request writes; see Tidewire's console")
+    this.#finish('paused', offer)
   }
 
-  /** Reloads the page, so that the application shows why it is lost, unless that could do harm. */
-  #lose(): void {
-    const [load] = performance.getEntriesByType('navigation') as PerformanceNavigationTiming[]
-    // A firewall may refuse only refreshes, and an address that a script has set may have no page.
-    const wouldLoop = load?.type === 'reload' && !this.#latest && performance.now() < 2 * TIMEOUT_MS
-    const mayReload = !wouldLoop && addressOf(location.href) === this.#loadedAddress && !editedScopes().length
-    this.stop()
-    this.onState('ended')
-    if (mayReload) location.reload()
+  #finish(state: End['state'], offer: Offer | undefined): void {
+    const request = this.#refresh?.request
+    this.#end = { state, offer }
+    this.#refresh = undefined
+    request?.abort()
+    this.#follower.hide()
+    this.#screen.stop()
+    this.#report()
+  }
+
+  #report(): void {
+    const offer = this.#end ? this.#end.offer : this.#screen.offer
+    const ongoing = this.#screen.isWaiting ? 'waiting' : this.#state
+    const state = this.#end?.state ?? (offer ? 'outdated' : ongoing)
+    const { dataset } = document.documentElement
+    // A listener of the notice's event reads the state.
+    if (state && dataset.tidewireState !== state) dataset.tidewireState = state
+    this.#notice.offer(offer)
   }
 }

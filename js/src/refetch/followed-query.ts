@@ -1,5 +1,6 @@
 import { inDevelopment } from '../util/development.js'
 import { Attempt, type Exchange, type Refetch } from './attempt.js'
+import { waitsForText } from './drafts.js'
 import { explain, Follower, type Page, type Reason, type Subject } from './follower.js'
 import { type Action, isCancellation, isTimeless, type Query, wantsRetry } from './tanstack.js'
 
@@ -36,6 +37,7 @@ const UNFETCHED = {}
 export class FollowedQuery implements Subject {
   readonly query: Query
   readonly follower: Follower
+  readonly waitsForText = waitsForText
   /** The fetch in progress. */
   attempt: Attempt | undefined
   /** The queries that have the same object here refetch together. */

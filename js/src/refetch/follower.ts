@@ -48,8 +48,8 @@ export interface Subject {
   readonly name: string
   /** Whether it may be refetched without a signal. */
   readonly isRepeatable: boolean
-  /** Whether its refetch cannot overwrite unsent text, and so need not wait for that. */
-  readonly keepsText?: boolean | undefined
+  /** Reports whether its refetch could overwrite unsent text now. Without this, it never can. */
+  waitsForText?(): boolean
   /** Returns when a refetch that is due at a time can start. That may be never. */
   startAt(dueAt: number): number
   /** Starts one request. It calls `began` of each follower whose data that will bring. */

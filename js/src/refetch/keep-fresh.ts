@@ -1,5 +1,7 @@
+import { noteSaved } from '../merge/edits.js'
 import { inDevelopment, reportMistake } from '../util/development.js'
 import { createListeners } from '../util/observable.js'
+import { toJson } from './answers.js'
 import { type Attempt, type Exchange, MAX_STREAM_MS, type Refetch, STREAMED } from './attempt.js'
 import { type Cache, FollowedQuery } from './followed-query.js'
 import { GATHER_MS, type Reason, type RefreshState } from './follower.js'
@@ -214,7 +216,7 @@ class FollowedCache implements Cache {
   #handleMutation({ mutation, action }: MutationEvent): void {
     if (action?.type === 'pending') this.#expectsWrite = true
     else if (!this.#queryClient.isMutating()) this.#expectsWrite = false
-    if (action?.type === 'success') this.#refresher.drafts.sent(mutation?.state.variables)
+    if (action?.type === 'success') noteSaved(() => toJson(mutation?.state.variables))
     this.#refresher.wake()
   }
 

@@ -1,12 +1,11 @@
 import type { Client, LinkedClient } from '../client/client.js'
-import { inDevelopment, reportMistake } from '../util/development.js'
+import { watchEdits } from '../merge/edits.js'
 import { pageWide } from '../util/page.js'
 import { isHidden, onWake } from '../util/platform.js'
 import { createTimer } from '../util/timer.js'
 import type { Answer } from './answers.js'
 import { Budget } from './budget.js'
 import { linkThrough } from './client-link.js'
-import { Drafts, NO_PAUSE } from './drafts.js'
 import type { Follower, Page } from './follower.js'
 import { type Link, type Receiver, Signals } from './signals.js'
 import { socketUrl, TicketSocket } from './ticket-socket.js'
@@ -25,7 +24,7 @@ export interface RefreshOptions {
 
 /** Returns the one refresher of a URL or a client. */
 export function refresherOf(source: SignalSource, { requestsPerMinute }: RefreshOptions = {}): Refresher {
-  const refresher = typeof source === 'string' || source instanceof URL ? ofUrl(socketUrl(source)) : ofClient(source)
+  const refresher = typeof source === 'string' || source instanceof URL ? refresherAt(source) : ofClient(source)
   if (requestsPerMinute !== undefined) refresher.budget.setRate(requestsPerMinute)
   return refresher
 }
@@ -33,7 +32,9 @@ export function refresherOf(source: SignalSource, { requestsPerMinute }: Refresh
 const byUrl = /* @__PURE__ */ pageWide('refreshers', () => new Map<string, Refresher>())
 const byClient = new WeakMap<Client, Refresher>()
 
-function ofUrl(url: string): Refresher {
+/** Returns the one refresher of a URL. With only this, a bundle lacks the link to a client. */
+export function refresherAt(address: string | URL): Refresher {
+  const url = socketUrl(address)
   const refresher = byUrl.get(url) ?? new Refresher((receiver) => new TicketSocket(url, receiver))
   byUrl.set(url, refresher)
   return refresher
@@ -53,7 +54,6 @@ function ofClient(client: Client): Refresher {
 export class Refresher implements Page {
   readonly signals: Signals
   readonly budget = new Budget()
-  readonly drafts = new Drafts()
   activity = 0
 
   readonly #shown = new Set<Follower>()
@@ -63,6 +63,7 @@ export class Refresher implements Page {
   #stopListening: (() => void) | undefined
 
   constructor(open: (receiver: Receiver) => Link) {
+    watchEdits()
     this.signals = new Signals(open, () => this.wake())
   }
 
@@ -138,11 +139,6 @@ export class Refresher implements Page {
   #heldUntil({ subject }: Follower, now: number): number {
     if (isHidden()) return Infinity
     if (this.budget.readyAt > now) return this.budget.readyAt
-    if (subject.keepsText || !this.drafts.holdRefetch()) return now
-    inDevelopment(() => {
-      const fix = `if a refetch cannot overwrite that text, as in a chat's box, give the field the attribute ${NO_PAUSE}`
-      reportMistake(`refetches wait while the focus is in a form with unsent text; ${fix}`)
-    })
-    return now + DRAFT_MS
+    return subject.waitsForText?.() ? now + DRAFT_MS : now
   }
 }

@@ -3,6 +3,7 @@ import { report } from '../util/observable.js'
 import { createTimer } from '../util/timer.js'
 import { type Answer, type Coverage, coverageOf } from './answers.js'
 import { STREAMED } from './attempt.js'
+import { waitsForText } from './drafts.js'
 import { explain, Follower, INTERVAL_MS, type Reason, type RefreshState, type Subject } from './follower.js'
 import { type Refresher, type RefreshOptions, refresherOf, type SignalSource } from './refresher.js'
 import { NO_TICKET } from './signals.js'
@@ -80,8 +81,8 @@ class View implements Subject {
     return `the view with ${this.call.refetch.name || 'whenChanged'}()`
   }
 
-  get keepsText(): boolean | undefined {
-    return this.call.keepsText
+  waitsForText(): boolean {
+    return !this.call.keepsText && waitsForText()
   }
 
   startAt(dueAt: number): number {

@@ -1,6 +1,7 @@
 // @vitest-environment happy-dom
 import { expect, it } from 'vitest'
-import { Drafts } from '../../src/refetch/drafts.js'
+import { watchEdits } from '../../src/merge/edits.js'
+import { waitsForText } from '../../src/refetch/drafts.js'
 import { addField, type } from '../support/refetch.js'
 
 it.each([
@@ -13,9 +14,9 @@ it.each([
   ['<textarea id="field" data-tidewire-no-pause></textarea>', false],
   ['<form data-tidewire-no-pause><input id="field"></form>', false],
 ])('text in %s holds a refetch: %s', (html, holds) => {
-  const drafts = new Drafts()
+  watchEdits()
   type(addField(html), 'text')
-  expect(drafts.holdRefetch()).toBe(holds)
+  expect(waitsForText()).toBe(holds)
 })
 
 const press = (field: Element, key: string) => field.dispatchEvent(new KeyboardEvent('keydown', { key, bubbles: true }))
@@ -31,19 +32,19 @@ it.each<[string, (field: HTMLInputElement) => unknown, boolean]>([
   ['submits the form', (field) => field.form?.dispatchEvent(new Event('submit', { bubbles: true })), false],
   ['closes the dialog', (field) => field.remove(), false],
 ])('after the user edits a field and %s', (_, then, holds) => {
-  const drafts = new Drafts()
+  watchEdits()
   const field = addField('<form><input id="field" value="old"><button id="save"></button></form><input id="outside">')
   type(field, 'new')
   then(field)
-  expect(drafts.holdRefetch()).toBe(holds)
+  expect(waitsForText()).toBe(holds)
 })
 
 it('a value that a refetch has put into the focused field is no draft', () => {
-  const drafts = new Drafts()
+  watchEdits()
   const field = addField('<input id="field" value="old">')
   field.focus()
   press(field, 'ArrowLeft')
-  expect(drafts.holdRefetch()).toBe(false)
+  expect(waitsForText()).toBe(false)
   field.value = 'from another user'
-  expect(drafts.holdRefetch()).toBe(false)
+  expect(waitsForText()).toBe(false)
 })

@@ -1,11 +1,11 @@
 // Refreshes the pages of Inertia 2 and 3.
-import type { Answer } from '../../refetch/answers.js'
+import { noteSaved, watchEdits } from '../../merge/edits.js'
+import { type Answer, toJson } from '../../refetch/answers.js'
 import type { SignalSource } from '../../refetch/refresher.js'
 import { whenChanged } from '../../refetch/when-changed.js'
 import { ComponentProps, type InertiaPage, urlOf } from './inertia-page.js'
 import { HEADERS, isLost, type LaravelOptions, LIVE, reloadPage } from './refresh.js'
 import { outlastSession } from './session.js'
-import { noteSent, watchTyping } from './unsent.js'
 
 /** The parts of Inertia's router that {@link keepInertiaFresh} uses. */
 export interface InertiaRouter {
@@ -16,7 +16,7 @@ export interface InertiaRouter {
 /** Reloads a page with the prop `tidewire` when its rows change. Call it before Inertia starts. */
 export function keepInertiaFresh(source: SignalSource, router: InertiaRouter, options: LaravelOptions = {}): void {
   outlastSession(source)
-  watchTyping()
+  watchEdits()
   new InertiaPages(source, router, options).listen()
 }
 
@@ -70,7 +70,8 @@ class InertiaPages {
       this.#hasSucceeded = false
     })
     on('finish', ({ detail: { visit } }) => {
-      if (this.#hasSucceeded && visit.method !== 'get') noteSent(visit.data)
+      const input = visit.data instanceof FormData ? [...visit.data.values()] : visit.data
+      if (this.#hasSucceeded && visit.method !== 'get') noteSaved(() => toJson(input))
       this.#hasSucceeded = false
     })
     // Inertia 2 has these events in place of the options `onHttpException` and `onNetworkError`.

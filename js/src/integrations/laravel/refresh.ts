@@ -1,7 +1,7 @@
 // What the refreshes of Blade, Livewire and Inertia have in common.
+import { hasUnsentInput } from '../../merge/edits.js'
 import type { WhenChangedOptions } from '../../refetch/when-changed.js'
 import { reportMistake } from '../../util/development.js'
-import { hasUnsentText } from './unsent.js'
 
 /** Options of `keepViewsFresh` and `keepInertiaFresh`. */
 export type LaravelOptions = Omit<WhenChangedOptions, 'data' | 'keepsText'>
@@ -24,11 +24,17 @@ const RELOAD_MS = 30_000
 /** Reports whether a status needs a new load of the page, as after a deployment or a logout. */
 export const isLost = (status: number): boolean => [401, 403, 404, 409, 410, 419].includes(status)
 
-/** Reloads the page, unless that would discard unsent text. The next refresh then tries again. */
-export function reloadPage(): void {
+/**
+ * Reloads the page, and reports whether it has. It does not if that would discard unsent input, and
+ * the next refresh then tries again.
+ */
+export function reloadPage(): boolean {
   const [load] = performance.getEntriesByType('navigation') as PerformanceNavigationTiming[]
-  if (load?.type === 'reload' && performance.now() < RELOAD_MS) return
-  if (hasUnsentText(document))
-    reportMistake('this page is not refreshed: it needs a reload, which waits for unsent text')
-  else location.reload()
+  if (load?.type === 'reload' && performance.now() < RELOAD_MS) return false
+  if (hasUnsentInput(document)) {
+    reportMistake('this page is not refreshed: it needs a reload, which waits for unsent input')
+    return false
+  }
+  location.reload()
+  return true
 }

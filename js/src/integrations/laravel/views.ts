@@ -1,11 +1,11 @@
 // Follows the elements with `data-tidewire`, and leaves their refresh to Blade or to Livewire.
+import { watchEdits } from '../../merge/edits.js'
 import { refresherOf, type SignalSource } from '../../refetch/refresher.js'
 import { whenChanged } from '../../refetch/when-changed.js'
 import { BladeRegions, isBladeRegion } from './blade.js'
 import { LivewireParts, partOf } from './livewire.js'
 import { type LaravelOptions, REGION } from './refresh.js'
 import { outlastSession } from './session.js'
-import { watchTyping } from './unsent.js'
 
 interface Wait {
   readonly ticket: string | null
@@ -18,7 +18,7 @@ interface Wait {
  */
 export function keepViewsFresh(source: SignalSource, options: LaravelOptions = {}): void {
   outlastSession(source)
-  watchTyping()
+  watchEdits()
   const blade = new BladeRegions()
   const livewire = new LivewireParts(() => refresherOf(source).budget.spend())
   const waits = new Map<Node, Wait>()

@@ -1,0 +1,84 @@
+import { fieldsIn, HIDDEN } from './fields.js'
+import { undo } from './loading.js'
+import { changedAttributes, dropScripts, isContent } from './nodes.js'
+
+/**
+ * A private copy of the server's HTML, in the version that the page shows. Each of its nodes has a
+ * twin in the page. A node of the page that has no copy is a script's.
+ */
+export class Copy {
+  readonly root: Element
+
+  readonly #twins = new WeakMap<Node, ChildNode>()
+  readonly #copies = new WeakMap<Node, Node>()
+
+  /** Copies an element as it is, but for the changes that scripts are known to have made. */
+  constructor(live: Element, changes: readonly MutationRecord[]) {
+    // In a document of its own, the copy loads no images and runs no custom elements.
+    const inert = document.implementation.createHTMLDocument()
+    const copyOf = (node: Node): Node => {
+      const known = this.#copies.get(node)
+      if (known) return known
+      const copy = inert.importNode(node)
+      this.#copies.set(node, copy)
+      this.#twins.set(copy, node as ChildNode)
+      for (const child of node.childNodes) if (!this.#copies.has(child)) copy.appendChild(copyOf(child))
+      return copy
+    }
+    this.root = copyOf(live) as Element
+    // A template's content is no child, and the document cannot be copied.
+    for (const template of live.querySelectorAll('template')) {
+      Object(copyOf(template)).content.append(inert.importNode(template.content, true))
+    }
+    undo(
+      changes.filter(({ target }) => target !== document),
+      copyOf,
+    )
+    dropScripts(this.root)
+  }
+
+  twinOf<T extends Node>(copy: T): T & ChildNode {
+    return this.#twins.get(copy) as T & ChildNode
+  }
+
+  /** Returns the copy of a node of the page, unless that is a script's. */
+  of<T extends Node>(live: T): T | undefined {
+    const copy = this.#copies.get(live)
+    return copy && this.root.contains(copy) ? (copy as T) : undefined
+  }
+
+  /** Returns the fields in an element of the copy that a script has taken over, as select2 does. */
+  takenFieldsIn(old: Element): Element[] {
+    return fieldsIn(old).filter((field) => {
+      const twin = this.twinOf(field)
+      // Scripts also renew the values of tokens.
+      if (field.matches(HIDDEN)) return changedAttributes(field, twin).some((name) => name !== 'value')
+      return !twin.isEqualNode(field)
+    })
+  }
+
+  /** Reports whether a script has drawn something in the twin of an element. */
+  hasWidget(old: Element): boolean {
+    const twin = this.twinOf(old)
+    const isDrawn = (one: Element) => one.matches('canvas') || (isContent(one) && !this.of(one))
+    if (!twin.isConnected) return false
+    return [twin, ...twin.querySelectorAll('*')].some(isDrawn) || this.takenFieldsIn(old).length > 0
+  }
+
+  /** Returns the copy of a new node, which has a twin. Neither has a parent yet. */
+  add(next: ChildNode): ChildNode {
+    const copy = this.root.ownerDocument.importNode(next, true)
+    this.#link(copy, document.importNode(copy, true))
+    return copy
+  }
+
+  #link(copy: Node, live: ChildNode): void {
+    this.#twins.set(copy, live)
+    this.#copies.set(live, copy)
+    let twin = live.firstChild
+    for (let child = copy.firstChild; child && twin; child = child.nextSibling) {
+      this.#link(child, twin)
+      twin = twin.nextSibling
+    }
+  }
+}

@@ -1,0 +1,59 @@
+// Refuses a click on a new control that lacks its listener.
+//
+// A page may bind a listener to each Delete button at load, which asks for a confirmation. A row
+// that a merge has added has none, so its button would delete at once.
+import { isElement, kindOf } from '../merge/identity.js'
+import type { Added } from '../merge/patch.js'
+import { cancel, on } from './events.js'
+
+/** The elements that the page's scripts have bound, and the ones that merges have added. */
+export class Listeners {
+  readonly #bound = new WeakSet<EventTarget>()
+  readonly #added = new WeakSet<Element>()
+  /** The children that a list had before it first gained one. They may have left it since. */
+  readonly #loaded = new WeakMap<Node, readonly Element[]>()
+
+  /** `onRefused` is called in place of a refused click. */
+  constructor(onRefused: () => void) {
+    const bound = this.#bound
+    const { addEventListener } = EventTarget.prototype
+    EventTarget.prototype.addEventListener = function (this: EventTarget | undefined, ...all) {
+      if (isElement(this) && ['click', 'change', 'submit'].includes(all[0])) bound.add(this)
+      addEventListener.apply(this, all)
+    }
+    on('click', (event) => {
+      if (!event.isTrusted || !this.#lacksListener(event.composedPath().filter(isElement))) return
+      cancel(event)
+      onRefused()
+    })
+  }
+
+  noteAdded(added: Added): void {
+    for (const [element, peers] of added) {
+      const list = element.parentNode
+      this.#added.add(element)
+      if (list && !this.#loaded.has(list)) this.#loaded.set(list, peers)
+    }
+  }
+
+  /** Reports whether a click passes a new element that lacks the listener of all its like. */
+  #lacksListener(path: readonly Element[]): boolean {
+    const isBound = (one: Element) => {
+      const { onclick, onchange, onsubmit } = one as HTMLElement
+      return this.#bound.has(one) || Boolean(onclick ?? onchange ?? onsubmit)
+    }
+    return path.some((root, depth) => {
+      if (!this.#added.has(root)) return false
+      const peers = this.#loaded.get(root.parentNode as Node)?.filter(({ localName }) => localName === root.localName)
+      const loaded = peers?.flatMap((peer) => [peer, ...peer.querySelectorAll('*')]) ?? []
+      return path.slice(0, depth + 1).some((control) => {
+        const like = loaded.filter((other) => isLike(other, control) && !this.#added.has(other))
+        return !isBound(control) && like.length > 0 && like.every(isBound)
+      })
+    })
+  }
+}
+
+/** A row's plain link is unlike its link with `data-confirm`. Scripts add attributes too. */
+const isLike = (loaded: Element, added: Element): boolean =>
+  kindOf(loaded) === kindOf(added) && added.getAttributeNames().every((name) => loaded.hasAttribute(name))
