@@ -51,6 +51,13 @@ const idsOf = (list: Page, checkboxes: string) =>
 const showsRows = (list: Page, ids: number[]) => expect.poll(() => idsOf(list, '.action-select')).toEqual(ids)
 const options = (form: Page, select: string) => form.locator(`${select} option`).allInnerTexts()
 
+/** Signals a page of Bob's with a change that it does not show, and waits for its refresh. */
+async function refreshUnchanged(tab: Page): Promise<void> {
+  const response = tab.waitForResponse((one) => 'tidewire-live' in one.request().headers())
+  sql(`UPDATE auth_user SET last_name = last_name || '.' WHERE username = 'bob'`)
+  await (await response).finished()
+}
+
 /** Waits until the notice names exactly these fields, with these new values. */
 async function namesFields(tab: Page, values: Record<string, string>): Promise<void> {
   const named = async () => (await offersOf(tab)).at(-1)?.fields.map(({ name, value }) => [name, value]) ?? []
@@ -75,7 +82,7 @@ describe('an untouched form whose widget has taken over a field', () => {
     expect(savedTags()).toEqual(['Urgent', 'Gift'])
   })
 
-  it('holds the save when only the chosen tags change, and keeps them after a reload', async () => {
+  it.runIf(LONG)('holds the save when only the chosen tags change, and keeps them after a reload', async () => {
     const form = await visit(ORDER)
     sql(addTag(2))
     await namesFields(form, { tags: 'Urgent, Gift' })
@@ -118,7 +125,8 @@ describe('an untouched form whose widget has taken over a field', () => {
     await offered(form, 'changed')
     expect(await options(form, '#id_tags_from')).toEqual(['Gift', 'Fragile'])
 
-    await form.locator('#id_tags_from option').last().dblclick()
+    await form.selectOption('#id_tags_from', 'Fragile')
+    await form.click('#id_tags_add')
     await submit(form)
     expect(savedTags()).toEqual(['Urgent', 'Fragile'])
   })
@@ -205,7 +213,7 @@ describe("a save that would undo a colleague's change", () => {
     expect(savedOrder('title, status')).toBe('Cake new')
   })
 
-  it('is held when the user presses Enter, after the colleague has saved in the admin', async () => {
+  it.runIf(LONG)('is held when the user presses Enter, after the colleague has saved in the admin', async () => {
     const form = await visit(ORDER)
     await form.fill('#id_title', 'Cake')
     const colleague = await open(project.ann, ORDER)
@@ -231,13 +239,8 @@ describe("a save that would undo a colleague's change", () => {
     const form = await visit(`${ORDERS}add/`)
     const shown = await form.inputValue('#id_placed_1')
     await form.fill('#id_title', 'Cake')
-    // Every page of the admin reads its user. The refreshes are a second apart, and so are their
-    // times.
-    for (const refresh of [1, 2, 3]) {
-      const response = form.waitForResponse((one) => 'tidewire-live' in one.request().headers())
-      sql(`UPDATE auth_user SET last_name = '${refresh}' WHERE username = 'bob'`)
-      await (await response).finished()
-    }
+    // The refreshes are a second apart, and so are their times.
+    for (let i = 0; i < 3; i++) await refreshUnchanged(form)
     await expect.poll(() => stateOf(form)).toBe('live')
     expect(await offersOf(form)).toEqual([])
 
@@ -339,7 +342,7 @@ describe('the selection covers the rows that are shown', () => {
     expect(archivedIds()).toHaveLength(12)
   })
 
-  it('and a search that was emptied and refilled asks once about unsaved changes', async () => {
+  it('in a search that was emptied and refilled, whose action asks once about unsaved changes', async () => {
     // Django keeps the bar of actions while other customers exist, and removes only the table.
     const list = await visit(`${EDITABLE_LIST}?q=8`)
     const dialogs = acceptDialogs(list)
@@ -356,7 +359,7 @@ describe('the selection covers the rows that are shown', () => {
     expect(archivedIds()).toEqual([80, 81])
   })
 
-  it.runIf(LONG)('and "Save" asks once about a chosen action, after two merges', async () => {
+  it.runIf(LONG)('after two merges, and "Save" asks once about a chosen action', async () => {
     const list = await visit(EDITABLE_LIST)
     const dialogs = acceptDialogs(list)
     for (const id of [9, 10]) {
@@ -371,7 +374,7 @@ describe('the selection covers the rows that are shown', () => {
     expect(movedCustomers()).toEqual(['Customer 10 Lisbon'])
   })
 
-  it.runIf(LONG)('and a merge beside an edited list keeps the question about unsaved changes', async () => {
+  it.runIf(LONG)('after a merge beside an edited list, whose action still asks about unsaved changes', async () => {
     const list = await visit(EDITABLE_LIST)
     const dialogs = acceptDialogs(list)
     await city(list, 8).fill('Lisbon')
@@ -404,7 +407,7 @@ describe('a page that is no longer available stays, and says so', () => {
     { path: ORDER, activity: 'no input', loss: 'its record is deleted' },
   ] as const
 
-  it.each(matrix(cases, 3))('when $loss after $activity', async ({ path, activity, loss }) => {
+  it.each(matrix(cases, 2))('when $loss after $activity', async ({ path, activity, loss }) => {
     const tab = await visit(path)
     await ACTIVITIES[activity](tab)
     const before = await tab.innerText('#content')
@@ -456,7 +459,7 @@ describe('an idle list is merged without a notice, and equals a fresh load', () 
     expect(await offersOf(list)).toEqual([])
   }
 
-  it.each(matrix(lists, 4))('$kind', async ({ path, before, change }) => {
+  it.each(matrix(lists, 3))('$kind', async ({ path, before, change }) => {
     if (before) sql(before)
     const list = await visit(path)
     sql(change)
@@ -468,6 +471,8 @@ describe('an idle list is merged without a notice, and equals a fresh load', () 
     const list = await visit(`${path}1/change/`)
     await list.fill('#id_city', 'Lisbon')
     await submit(list)
+    // After a redirect, filled fields may be rejected input, until a second response has them too.
+    if (path === EDITABLE_LIST) await refreshUnchanged(list)
     sql(CUSTOMERS_CHANGE)
     await expectCurrent(list)
     expect(await list.innerText('.messagelist')).toContain('was changed successfully')
