@@ -40,6 +40,8 @@ export interface Place {
 export interface Screen {
   readonly items: readonly Item[]
   readonly focus: Place
+  /** There, Enter begins a new line and sends nothing. */
+  readonly isInTextarea: boolean
   readonly underPointer: Place
   readonly hasNotice: boolean
   /** Each node that a script has added to a row, with the title beside it then and now. */
@@ -132,6 +134,7 @@ function read(): Screen {
   return {
     items: all('.item').map(itemOf),
     focus: placeOf(document.activeElement),
+    isInTextarea: document.activeElement instanceof HTMLTextAreaElement,
     underPointer: placeOf(document.elementFromPoint(pointer.x, pointer.y)),
     hasNotice: document.querySelector('tidewire-notice') !== null,
     decorations: [...decorations].map(([node, addedTo]) => ({ addedTo, beside: titleBeside(node) })),

@@ -92,7 +92,8 @@ export class User implements Work {
     await this.#click()
     const before = this.screen
     this.screen = await page.evaluate(() => oracle.look())
-    const hasToggled = this.#itemOf(id)?.isTicked === !this.ticks.has(id)
+    // A row whose task is deleted may go as soon as its box is cleared.
+    const hasToggled = (this.#itemOf(id)?.isTicked ?? false) !== this.ticks.has(id)
     if (hasToggled && this.ticks.has(id)) this.ticks.delete(id)
     else if (hasToggled) this.ticks.add(id)
     judge.checkScreen(this.screen, this)
@@ -146,8 +147,8 @@ export class User implements Work {
    */
   async save(id: number, prefersEnter: boolean): Promise<boolean> {
     const { database, judge } = this.#setting
-    const { focus } = this.screen
-    const isInField = focus.control === 'note' && database.idOf(focus.title) === id
+    const { focus, isInTextarea } = this.screen
+    const isInField = focus.control === 'note' && !isInTextarea && database.idOf(focus.title) === id
     let arrivals: Arrival[] = []
     if (prefersEnter && isInField) {
       await this.#pressEnter()
