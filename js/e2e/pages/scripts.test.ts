@@ -1,0 +1,143 @@
+// What a script has put into the page is the script's.
+import { describe, expect, it } from 'vitest'
+import {
+  bindOnce,
+  click,
+  delegate,
+  each,
+  expectNoNotice,
+  expectOffered,
+  library,
+  type,
+  untilShown,
+  visit,
+} from './cases.js'
+import { inBrowsers } from './stage.js'
+
+const rows = (names: string[]) => each(names, (name) => `<tr id="task-${name}"><td><b>${name}</b></td></tr>`)
+
+inBrowsers((open) => {
+  const mask = (key: number) => `<a href="/protection" data-masked="${key}">[protected]</a>`
+  it.each([
+    ['replaces by a text', mask, `target.replaceWith('ann@example.com')`],
+    ['replaces by a link', mask, `target.outerHTML = '<a href="mailto:ann@example.com">ann@example.com</a>'`],
+    [
+      'restores inside its link',
+      (key: number) => `<a href="/protection#${key}"><span data-masked="${key}">[protected]</span></a>`,
+      `target.parentNode.href = 'mailto:ann@example.com'; target.replaceWith('ann@example.com')`,
+    ],
+  ])('an address that a proxy masks, and its script %s, shows without the mask', async (_, render, unmask) => {
+    const tab = await open()
+    let key = 0
+    let orders = 1
+    const body = () => `<p>Write to ${render(++key)} today.</p><b>${orders} orders</b>`
+    await visit(tab, body, bindOnce('[data-masked]', unmask))
+    orders = 2
+    await tab.change()
+    expect(await tab.texts('p')).toEqual(['Write to ann@example.com today.'])
+    expect(await tab.texts('b')).toEqual(['2 orders'])
+  })
+
+  describe.each(['htmx-2', 'htmx-4'])('a search with %s', (htmx) => {
+    it.each([
+      ['results', 'b', ['b']],
+      ['no result', 'x', []],
+    ])('that has filled a table with %s is left alone, and offered when its rows change', async (_, text, found) => {
+      const tab = await open()
+      let names = ['a', 'b', 'c']
+      let visitors = 1
+      tab.app.get('/search', ({ query }, res) => void res.send(rows(names.filter((name) => name === query.q))))
+      const body = () => `<input type="search" name="q" hx-get="/search" hx-trigger="input" hx-target="tbody">
+        <table><tbody>${rows(names)}</tbody></table><p>${visitors} online</p>`
+      await visit(tab, body, library(htmx))
+      await type(tab, 'input', text)
+      await untilShown(tab, 'b', found)
+      visitors = 2
+      await tab.change()
+      expect(await tab.texts('b,p')).toEqual([...found, '2 online'])
+      await expectNoNotice(tab)
+
+      names = ['d', ...names]
+      await tab.change()
+      expect(await tab.texts('b')).toEqual(found)
+      expect(await tab.values('input')).toEqual([text])
+      await expectOffered(tab, 'changed')
+    })
+  })
+
+  it("a Turbo frame's second page is left alone, and offered when its first page changes", async () => {
+    const tab = await open()
+    let names = ['a', 'b', 'c', 'd']
+    const frame = (page: number) => `<turbo-frame id="tasks"><table>${rows(names.slice(2 * page - 2, 2 * page))}</table>
+      <a href="/?page=${page + 1}">Next</a></turbo-frame>`
+    await visit(tab, ({ query }) => frame(Number(query.page ?? 1)), library('turbo'))
+    await click(tab, 'a')
+    await untilShown(tab, 'turbo-frame:not([busy]) b', ['c', 'd'])
+    names = ['e', ...names]
+    await tab.change()
+    expect(await tab.texts('b')).toEqual(['c', 'd'])
+    await expectOffered(tab, 'changed')
+  })
+
+  it.each([
+    ['htmx 2', library('htmx-2')],
+    ['htmx 4', library('htmx-4')],
+    [
+      'fetch',
+      delegate(
+        'click',
+        'button',
+        `target.closest('tr').outerHTML = await (await fetch(target.getAttribute('hx-get'))).text()`,
+      ),
+    ],
+  ])('a list that "Load more" has extended with %s loses no row, and is offered', async (_, head) => {
+    const tab = await open()
+    let names = [...'abcdef']
+    const page = (from: number) => `${rows(names.slice(from, from + 2))}<tr><td>
+      <button hx-get="/more?after=${names[from + 1]}" hx-target="closest tr" hx-swap="outerHTML">Load more</button></td></tr>`
+    tab.app.get('/more', ({ query }, res) => void res.send(page(names.indexOf(String(query.after)) + 1)))
+    await visit(tab, () => `<table><tbody>${page(0)}</tbody></table>`, head)
+    await click(tab, 'button')
+    await untilShown(tab, 'b', [...'abcd'])
+    names = ['g', ...names]
+    await tab.change()
+    expect(await tab.texts('b,button')).toEqual([...'abcd', 'Load more'])
+    await expectOffered(tab, 'changed')
+    await click(tab, 'button')
+    await untilShown(tab, 'b', [...'abcdef'])
+  })
+
+  describe.each([
+    ['an id', (name: string) => `<li id="task-${name}">${name}</li>`],
+    ['only a text', (name: string) => `<li>${name}</li>`],
+  ])("the user's own row with %s", (_, row) => {
+    const append = `event.preventDefault()
+      document.querySelector('ul').insertAdjacentHTML('beforeend', await (await fetch('/tasks', { method: 'POST' })).text())`
+
+    it.each([
+      ['htmx 2', library('htmx-2')],
+      ['htmx 4', library('htmx-4')],
+      ['a Turbo stream', library('turbo')],
+      ['fetch', delegate('submit', 'form', append)],
+    ])('that %s has appended shows once, and goes with its record', async (_, head) => {
+      const tab = await open()
+      let names = ['a']
+      tab.app.post('/tasks', (req, res) => {
+        names = [...names, 'mine']
+        const stream = `<turbo-stream action="append" target="tasks"><template>${row('mine')}</template></turbo-stream>`
+        if (req.get('Accept')?.includes('turbo-stream')) res.type('text/vnd.turbo-stream.html').send(stream)
+        else res.send(row('mine'))
+      })
+      const body = () => `<form method="post" action="/tasks" hx-post="/tasks" hx-target="ul" hx-swap="beforeend">
+        <button>Add</button></form><ul id="tasks">${each(names, row)}</ul>`
+      await visit(tab, body, head)
+      await click(tab, 'button')
+      await untilShown(tab, 'li', ['a', 'mine'])
+      for (names of [['a', 'mine'], ['a', 'mine', 'b'], ['b']]) {
+        await tab.change()
+        expect(await tab.texts('li')).toEqual(names)
+      }
+      await expectNoNotice(tab)
+    })
+  })
+})
