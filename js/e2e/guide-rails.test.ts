@@ -149,6 +149,9 @@ it('an edited form keeps its lock_version, so Rails reports the conflict', async
   await rename(bob, 'Buy rope', 'Buy twine')
   await heads(ann, 'Buy twine')
   expect(await ann.inputValue('#task_title')).toBe('Buy chain')
+  await ann.getByText('A field has a new value').waitFor()
+  await ann.click('[type=submit]')
+  await ann.getByText('Not saved').waitFor()
   await ann.click('[type=submit]')
   await expect.poll(() => ann.innerText('p')).toBe('Someone else has changed this task.')
   expect(sql('SELECT title FROM tasks')).toBe('Buy twine\n')
@@ -170,7 +173,7 @@ it('a form that a Turbo Frame has opened stays open, and alone', async () => {
   expect(await ann.getByRole('button', { name: 'Copy' }).count()).toBe(2)
 })
 
-it('a new row that a Turbo Stream shows as a form waits for its author', async () => {
+it('a new row that a Turbo Stream shows as a form stays, and its list is offered', async () => {
   await ann.goto('/tasks/cards')
   await ann.getByRole('button', { name: 'Draft' }).click()
   await heads(ann, '2 tasks')
@@ -181,7 +184,8 @@ it('a new row that a Turbo Stream shows as a form waits for its author', async (
   await heads(ann, '3 tasks')
   expect(await ann.inputValue('#task_title')).toBe('Mend nets')
   const cards = await ann.locator('turbo-frame').allTextContents()
-  expect(cards.map((text) => text.trim())).toEqual(['Buy rope!', '', 'Tar the hull'])
+  expect(cards.map((text) => text.trim())).toEqual(['Buy rope!', ''])
+  await ann.getByText('This page has changed').waitFor()
 })
 
 it("Action Text's editor shows the text that belongs to its lock_version", async () => {
@@ -189,14 +193,15 @@ it("Action Text's editor shows the text that belongs to its lock_version", async
   await expect.poll(() => ann.innerText('trix-editor')).toBe('Buy rope')
   await rename(bob, 'Buy rope', 'Buy twine')
   await heads(ann, 'Buy twine')
-  expect(await ann.innerText('trix-editor')).toBe('Buy twine')
+  await ann.getByText('This page has changed').waitFor()
+  expect(await ann.innerText('trix-editor')).toBe('Buy rope')
 
   await ann.click('trix-editor')
   await ann.keyboard.press('End')
   await ann.keyboard.type(' today')
   await rename(bob, 'Buy twine', 'Buy chain')
   await heads(ann, 'Buy chain')
-  expect(await ann.innerText('trix-editor')).toBe('Buy twine today')
+  expect(await ann.innerText('trix-editor')).toBe('Buy rope today')
   await ann.click('[type=submit]')
   await expect.poll(() => ann.innerText('p')).toBe('Someone else has changed this task.')
 })

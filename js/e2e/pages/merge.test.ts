@@ -129,6 +129,16 @@ inBrowsers((openTab) => {
       expect([await merge(field('new')), await tab.values('input')]).toEqual([false, ['new']])
     })
 
+    it('a field whose value has been saved stays the same element, with its listeners', async () => {
+      const fields = (title: string) => `<form><p><input name=title value=${title}><p><input name=body></form>`
+      await open(fields('old'))
+      await run("$('input').isBound = true")
+      await fill('input', 'mine')
+      await page.keyboard.press('Tab')
+      expect(await merge(fields('mine'))).toBe(false)
+      expect(await page.evaluate(() => Object(document.querySelector('input')).isBound)).toBe(true)
+    })
+
     it('a form keeps its version while an editor shows the text of a hidden field', async () => {
       await open(form(1))
       await run("$('textarea').hidden = true")

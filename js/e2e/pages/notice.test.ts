@@ -73,6 +73,16 @@ inBrowsers((open, browser) => {
       ])
     })
 
+    it('shows on a busy page, whose signals leave no time to confirm the text of a clock', async () => {
+      const tab = await open()
+      const clock = () => `<input name=due value=${tab.refreshes}></form>`
+      tab.serve('/', () => form(tab.refreshes ? 'Paid' : 'New').replace('</form>', clock()))
+      await tab.goto()
+      await tab.page.focus('[name=title]')
+      for (let second = 0; second < 4; second++) await tab.change(900)
+      expect(await tab.notice()).toBe('A field has a new value:\nStatus: Paid')
+    })
+
     it("shows a colleague's markup as text", async () => {
       const tab = await openConflict({}, '', '&lt;img src=x&gt;')
       expect(await tab.notice()).toContain('Status: <img src=x>')

@@ -5,10 +5,11 @@
 // response lacks all that, although nothing has changed.
 import { uneditedValue } from './edits.js'
 import { defaultValue, type Field, fieldsIn, formOf, HIDDEN, optionsOf, TEXT, textOf } from './fields.js'
-import { FLASH, isRow, kindOf, ROW } from './identity.js'
+import { FLASH, isRow, kindOf, marksOf, ROW } from './identity.js'
 
 /** The write before a redirect signals the next page, which then refreshes within this time. */
 const EARLY_MS = 3000
+const CONTROL = 'a,form,select,[type=submit],:is(input,textarea):not([readonly])'
 
 /** What has brought a page. After a `reload`, a browser may restore the values of its fields. */
 export type Origin = 'request' | 'answer' | 'reload'
@@ -81,10 +82,14 @@ export class FirstResponse {
     if (isFlash && textOf(old)) return 'message'
     // A record that has gone is news, and so is a control. A list of recovery codes is neither.
     const hasRecords = isRow(old) || old.querySelector(`:is(${ROW}) :is(a,button,input)`)
-    if (hasRecords || old.matches(`a,button,form,option,${HIDDEN}`)) return undefined
-    if (siblings.some((one) => kindOf(one) === kindOf(old))) return undefined
-    const leadsOn = old.closest(ROW) || old.querySelector('a,form')
-    if (this.#isEarly && !isReplaced && !leadsOn) return 'message'
+    if (hasRecords || old.matches(`a,button,form,option,${HIDDEN},[type=submit]`)) return undefined
+    const hasLike = siblings.some((one) => kindOf(one) === kindOf(old))
+    if (hasLike && marksOf(old).length) return undefined
+    // A message says something, perhaps in a field for copying, and does nothing.
+    const says = textOf(old) !== '' || fieldsIn(old).length > 0
+    const acts = old.closest(ROW) || old.matches(CONTROL) || old.querySelector(CONTROL)
+    const mayBeCard = hasLike && old.hasAttribute('class')
+    if (this.#isEarly && !isReplaced && says && !acts && !mayBeCard) return 'message'
     return this.#origin === 'answer' ? 'unknown' : undefined
   }
 }

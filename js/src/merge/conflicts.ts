@@ -1,12 +1,14 @@
 // Says what the server has changed in a form that keeps its old version.
 import type { Copy } from './copy.js'
 import { isOwnValue } from './edits.js'
-import { defaultValue, type Field, fieldsIn, HIDDEN, nameOf, optionsOf, TEXT, TICK, textOf } from './fields.js'
-import { groupBy, isKey } from './identity.js'
+import { defaultValue, EDITOR, type Field, fieldsIn, HIDDEN, nameOf, optionsOf, TEXT, TICK, textOf } from './fields.js'
+import { groupBy, type Heirs, isKey } from './identity.js'
 import { markupOf } from './nodes.js'
 
 /** The notice never names these fields. */
-const UNNAMED = '[type=password],[hidden],[disabled],:not([name])'
+const UNNAMED = `${HIDDEN},[type=password],[hidden],[disabled],:not([name]),[type=radio]:not([checked])`
+/** These fields may have a time or a token, which differs in every response. */
+const MAY_VARY = `${TEXT},${HIDDEN}`
 
 /** A visible field whose stored value has changed under the user's form. */
 export interface Conflict {
@@ -20,6 +22,8 @@ export interface Conflict {
 
 /** How a held form differs from its new version. */
 export interface Difference {
+  /** The form in the page, or what takes the place of one. */
+  readonly live: Element
   /** Whether somebody else has changed it. */
   readonly isBehind: boolean
   /** Whether it has a new text that only another response can tell from a clock's. */
@@ -27,50 +31,87 @@ export interface Difference {
   readonly conflicts: readonly Conflict[]
 }
 
-/** Finds the texts that differ in every response, such as the present time as a default. */
-export class SteadyFields {
-  readonly #steady = new Set<string>()
+/** The old and the new version of a field whose value has changed. */
+type Change = readonly [old: Field, next: Field]
 
-  /** Learns from two responses in a row. */
-  compare(previous: Element, next: Element): void {
+/** What was last found about a held form's markup, apart from the values of its fields. */
+interface Surroundings {
+  /** The values from the page's own writes that the server had. */
+  readonly ownValues: string
+  /** The markup that the page has, or that those writes explain. */
+  readonly expected: string
+  readonly hasChanged: boolean
+}
+
+/** Compares the forms that keep their old version with a series of responses. */
+export class HeldForms {
+  readonly #copy: Copy
+  /** The names of the texts that two responses in a row have agreed on. */
+  readonly #steady = new Set<string>()
+  #surroundings = new Map<Element, Surroundings>()
+
+  constructor(copy: Copy) {
+    this.#copy = copy
+  }
+
+  /** Learns which texts do not differ in every response, as the present time or a token does. */
+  noteResponse(previous: Element, next: Element): void {
     const before = textsByName(previous)
     for (const [name, fields] of textsByName(next)) {
       if (valuesOf(fields) === valuesOf(before.get(name))) this.#steady.add(name)
     }
   }
 
-  has(field: Field): boolean {
-    return !field.matches(TEXT) || this.#steady.has(field.name ?? '')
+  /** Returns how held elements of the copy differ from their heirs, unless only in tokens. */
+  differences(held: readonly Element[], heirs: Heirs): Difference[] {
+    this.#surroundings = new Map([...this.#surroundings].filter(([old]) => held.includes(old)))
+    return held.flatMap((old) => {
+      const next = heirs.of(old)
+      return (next && this.#differenceOf(old, next)) ?? []
+    })
+  }
+
+  #differenceOf(old: Element, next: Element): Difference | undefined {
+    const live = this.#copy.twinOf(old)
+    const changes = changedFields(old, next)
+    const isOwn = ([before, field]: Change) => isOwnValue(this.#copy.twinOf(before), defaultValue(field))
+    const own = changes.filter(isOwn).map(([, field]) => field)
+    // An editor may show the text of a hidden field. After an own write, that is a new version.
+    const countsHidden = !own.length && live.querySelector(EDITOR) !== null
+    const foreign = changes.filter((change) => !isOwn(change) && (countsHidden || !change[1].matches(HIDDEN)))
+    if (!foreign.length && markupOf(old) === markupOf(next)) return undefined
+
+    const certain = foreign.filter(([, field]) => !field.matches(MAY_VARY) || this.#steady.has(field.name ?? ''))
+    // If `lines-2-id` has changed, then `lines-2-quantity` belongs to another record.
+    const shifted = changes.filter(([, field]) => isKey(field)).map(([, { name }]) => name.replace(/\D*$/, ''))
+    const isNamed = ([, field]: Change) => !field.matches(UNNAMED) && !shifted.some((row) => field.name.startsWith(row))
+    return {
+      live,
+      isBehind: this.#hasNewSurroundings(old, next, own) || certain.length > 0,
+      isUnsure: certain.length < foreign.length,
+      conflicts: certain.filter(isNamed).map(([before, field]) => conflictOf(this.#copy.twinOf(before), field)),
+    }
+  }
+
+  /** What comes together with a new value of the page's own is no news, such as "Saved at 9:41". */
+  #hasNewSurroundings(old: Element, next: Element, own: readonly Field[]): boolean {
+    const last = this.#surroundings.get(old)
+    const ownValues = valuesOf(own)
+    const served = withoutValues(next)
+    const isExplained = own.length > 0 && ownValues !== last?.ownValues && !last?.hasChanged
+    const expected = isExplained ? served : (last?.expected ?? withoutValues(old))
+    const hasChanged = served !== expected
+    this.#surroundings.set(old, { ownValues, expected, hasChanged })
+    return hasChanged
   }
 }
 
 const textsByName = (root: Element) =>
-  groupBy(fieldsIn(root), (field) => (field.matches(TEXT) ? (field.name ?? '') : undefined))
+  groupBy(fieldsIn(root), (field) => (field.matches(MAY_VARY) ? (field.name ?? '') : undefined))
 const valuesOf = (fields: readonly Field[] = []) => JSON.stringify(fields.map(defaultValue))
 
-/** Compares a held element of the copy with its new version. */
-export function differenceOf(old: Element, next: Element, copy: Copy, steady: SteadyFields): Difference {
-  const changes = changedFields(old, next)
-  const visible = changes.filter(([, field]) => !field.matches(HIDDEN))
-  const foreign = visible.filter(([before, field]) => !isOwnValue(copy.twinOf(before), defaultValue(field)))
-  const certain = foreign.filter(([, field]) => steady.has(field))
-  // If `lines-2-id` has changed, then `lines-2-quantity` belongs to another record.
-  const shifted = changes.filter(([, field]) => isKey(field)).map(([, { name }]) => name.replace(/\D*$/, ''))
-  const isNamed = (field: Field) =>
-    !field.matches(`${UNNAMED},[type=radio]:not([checked])`) && !shifted.some((row) => field.name.startsWith(row))
-  // The page's own write also explains a new text beside the fields, such as the time of the save.
-  const hasOwnWrite = foreign.length < visible.length
-  return {
-    isBehind: certain.length > 0 || (!hasOwnWrite && withoutValues(old) !== withoutValues(next)),
-    isUnsure: certain.length < foreign.length,
-    conflicts: certain
-      .filter(([, field]) => isNamed(field))
-      .map(([before, field]) => conflictOf(copy.twinOf(before), field)),
-  }
-}
-
-/** Returns both versions of each field whose value has changed. Fields go by name and order. */
-function changedFields(old: Element, next: Element): (readonly [Field, Field])[] {
+/** Returns the fields whose values have changed. Fields go by name and order. */
+function changedFields(old: Element, next: Element): Change[] {
   const queues = groupBy(fieldsIn(old).reverse(), (field) => nameOf(field) ?? '')
   return fieldsIn(next).flatMap((field) => {
     const before = queues.get(nameOf(field) ?? '')?.pop()

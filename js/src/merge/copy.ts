@@ -57,12 +57,16 @@ export class Copy {
     })
   }
 
-  /** Reports whether a script has drawn something in the twin of an element. */
+  /**
+   * Reports whether a script has drawn something in the twin of an element. A mere text does not
+   * count, such as that of a counter.
+   */
   hasWidget(old: Element): boolean {
     const twin = this.twinOf(old)
     const isDrawn = (one: Element) => one.matches('canvas') || (isContent(one) && !this.of(one))
-    if (!twin.isConnected) return false
-    return [twin, ...twin.querySelectorAll('*')].some(isDrawn) || this.takenFieldsIn(old).length > 0
+    const isTakenOut = (one: Element) => !this.twinOf(one).isConnected
+    if ([twin, ...twin.querySelectorAll('*')].some(isDrawn)) return true
+    return [...old.querySelectorAll('*')].some(isTakenOut) || this.takenFieldsIn(old).length > 0
   }
 
   /** Returns the copy of a new node, which has a twin. Neither has a parent yet. */

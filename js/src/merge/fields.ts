@@ -3,6 +3,8 @@
 export const FIELD = 'input,textarea,select,[contenteditable]:not([contenteditable=false])'
 export const TICK = '[type=checkbox],[type=radio]'
 export const HIDDEN = '[type=hidden]'
+/** What these show is not the value of a field. */
+export const EDITOR = '[contenteditable],iframe'
 /** Among fields, the user types in these. */
 export const TEXT = `:not(select,${TICK},${HIDDEN},[type=submit],[type=button])`
 

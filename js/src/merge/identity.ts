@@ -7,7 +7,7 @@
 //
 // An element's *marks* are the meanings in it, and tell it from its siblings. In a list of tasks,
 // the link `/tasks/5` is a row's own mark. The link to an author of two tasks is not.
-import { FIELD, HIDDEN, TICK, textOf } from './fields.js'
+import { FIELD, fieldsIn, HIDDEN, nameOf, TICK, textOf } from './fields.js'
 
 export const ROW = 'tr,li,article'
 /** The usual marks of a flash message. The scaffolds of Rails give it only a colour. */
@@ -94,6 +94,12 @@ export function marksOf(element: Element, except?: string, marks: string[] = [])
 /** Returns the marks of an element's children. */
 export const innerMarksOf = (element: Element, except?: string): string[] =>
   childrenOf(element).flatMap((child) => (except && child.matches(except) ? [] : marksOf(child, except)))
+
+/** Returns the names of an element's fields. A number in one may be the position of a record. */
+function fieldsKeyOf(element: Element): string | undefined {
+  const names = fieldsIn(element).map(nameOf).join()
+  return names && (element.matches('td') || !/\d/.test(names)) ? names : undefined
+}
 
 /** Returns an element's markup without its tokens, which differ in each response. */
 function shapeOf(element: Element): string {
@@ -183,6 +189,8 @@ class Siblings {
     }
     const keyOf = (one: Element) => meaningOf(one) + kindOf(one)
     this.#pairParts((one) => (isRow(one) ? undefined : keyOf(one)), own)
+    // A field stays with its listeners when its value changes, and so does the paragraph around it.
+    this.#pairParts((one) => (isRow(one) ? undefined : fieldsKeyOf(one)), own)
     // Order will do only for what cannot act, such as the cells of a row.
     const isPlain = (one: Element) => !own(one).length && !one.querySelector(`button,${FIELD}`)
     for (const [old, next] of this.#inOrder((one) => (isPlain(one) ? keyOf(one) : undefined))) this.#join(old, next)

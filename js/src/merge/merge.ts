@@ -7,12 +7,12 @@
 // `identity` says which elements are the same, `work` and `answer` what must stay, `conflicts` what
 // the user should be told, and only `patch` changes the page.
 import { FirstResponse, type Origin } from './answer.js'
-import { type Conflict, differenceOf, SteadyFields } from './conflicts.js'
+import { type Conflict, HeldForms } from './conflicts.js'
 import { Copy } from './copy.js'
 import { acceptValues, hostOf, watchEdits } from './edits.js'
 import { Heirs } from './identity.js'
-import { dropScripts, markupOf } from './nodes.js'
-import { type Added, Patch } from './patch.js'
+import { dropScripts } from './nodes.js'
+import { type Applied, Patch } from './patch.js'
 import { fieldsWithInput, type Versions, Work } from './work.js'
 
 /** After a merge, the next one waits this many times as long as that one took. */
@@ -30,7 +30,7 @@ export interface Plan {
   readonly isComplete: boolean
   readonly conflicts: readonly Conflict[]
   /** Changes the page. Call it at most once, in the task that has made the plan. */
-  apply(): Added
+  apply(): Applied
 }
 
 /** Keeps one element of the page equal to the server's HTML, as far as that is safe. */
@@ -42,7 +42,7 @@ export class Merge {
 
   readonly #copy: Copy
   readonly #first: FirstResponse
-  readonly #steady = new SteadyFields()
+  readonly #heldForms: HeldForms
   readonly #filled = new Set<Element>()
   #hasLeftover = false
 
@@ -51,6 +51,7 @@ export class Merge {
     watchEdits()
     this.#copy = new Copy(live, changes)
     this.#first = new FirstResponse(origin)
+    this.#heldForms = new HeldForms(this.#copy)
     this.latest = this.#copy.root
   }
 
@@ -58,7 +59,7 @@ export class Merge {
   receive(next: Element): void {
     dropScripts(next)
     this.#first.followed()
-    this.#steady.compare(this.latest, next)
+    this.#heldForms.noteResponse(this.latest, next)
     this.latest = next
   }
 
@@ -82,13 +83,10 @@ export class Merge {
     const work = new Work(versions)
     const patch = new Patch(versions, work)
 
-    const changed = [...work.held, ...patch.refused].flatMap((old) => {
-      const next = heirs.of(old)
-      return next && markupOf(old) !== markupOf(next) ? [{ old, ...differenceOf(old, next, copy, this.#steady) }] : []
-    })
+    const changed = this.#heldForms.differences([...work.held, ...patch.refused], heirs)
     // The values of a rejected form are the user's, so the stored ones are no news.
     const unconfirmed = first.unconfirmedIn(root).map(hostOf)
-    const confirmed = changed.filter(({ old }) => !unconfirmed.some((field) => copy.twinOf(old).contains(field)))
+    const confirmed = changed.filter(({ live }) => !unconfirmed.some((field) => live.contains(field)))
     // A field is found twice if its form is held or refused too.
     const conflicts = new Map(confirmed.flatMap(({ conflicts }) => conflicts).map((one) => [one.field, one]))
     this.#rest(startedAt)
@@ -99,12 +97,12 @@ export class Merge {
       isComplete: !patch.isPartial && !changed.length,
       conflicts: [...conflicts.values()],
       apply: () => {
-        const added = patch.apply()
+        const applied = patch.apply()
         this.#hasLeftover ||= patch.hasLeftover
         if (work.isCertain) first.merged()
         if (work.isCertain) acceptValues(root, work.unsaved)
         this.#rest(startedAt)
-        return added
+        return applied
       },
     }
   }

@@ -8,7 +8,7 @@
 // for each of its forms, so rebuilding a table with a form in each row would take quadratic time.
 import type { Leftover } from './answer.js'
 import { FIELD, fieldsIn, HIDDEN, textOf } from './fields.js'
-import { childrenOf, isElement, isRecord, isRow, isTarget, kindOf, type Pairs, StandIns } from './identity.js'
+import { childrenOf, isElement, isRecord, isRow, isTarget, kindOf, type Pairs, ROW, StandIns } from './identity.js'
 import {
   changedAttributes,
   childHolding,
@@ -25,8 +25,13 @@ import type { Versions, Work } from './work.js'
 
 const KEPT = '[data-tidewire-keep],[data-turbo-permanent]'
 
-/** The new elements of a page, each with the children that its parent had before. */
-export type Added = Map<Element, readonly Element[]>
+/** What a patch has done to the lists of a page. */
+export interface Applied {
+  /** The new elements, without those inside them. */
+  readonly added: Element[]
+  /** The children that each changed list had before. */
+  readonly before: Map<Element, readonly Element[]>
+}
 
 /** One change of the page and its copy. A step that only sets a hidden value is not visible. */
 interface Step {
@@ -44,6 +49,8 @@ interface List {
   readonly unmoved: ReadonlySet<Node>
   readonly strangers: readonly ChildNode[]
   readonly standIns: StandIns
+  /** The strangers that show no record of the server. */
+  readonly unknown: ReadonlySet<Node>
 }
 
 /** The changes that can safely be made for one new version. */
@@ -56,7 +63,7 @@ export class Patch {
   readonly #versions: Versions
   readonly #work: Work
   readonly #steps: Step[] = []
-  readonly #added: Added = new Map()
+  readonly #applied: Applied = { added: [], before: new Map() }
   /** How many changes cannot be made. */
   #skipped = 0
 
@@ -73,7 +80,7 @@ export class Patch {
     else this.#skip(contentOf(copy.root) !== contentOf(next))
   }
 
-  /** Whether the page will still lack a change, apart from those of held work. */
+  /** Whether the page will still lack a change, apart from those in held or refused forms. */
   get isPartial(): boolean {
     return this.#skipped > 0
   }
@@ -82,9 +89,9 @@ export class Patch {
     return this.#steps.some(({ isVisible }) => isVisible)
   }
 
-  apply(): Added {
+  apply(): Applied {
     for (const { run } of this.#steps) run()
-    return this.#added
+    return this.#applied
   }
 
   #step(run: () => void, isVisible = true): void {
@@ -135,10 +142,13 @@ export class Patch {
 
   /** Updates all of a form or a field, or nothing of it. */
   #updateWhole(old: Element, next: Element): void {
+    if (this.#outdatesWidget(old, next)) {
+      this.refused.push(old)
+      return
+    }
     const stepsBefore = this.#steps.length
     const skippedBefore = this.#skipped
-    if (this.#outdatesWidget(old, next)) this.#skip()
-    else this.#updateElement(old, next)
+    this.#updateElement(old, next)
     if (this.#skipped === skippedBefore) return
     this.#steps.length = stepsBefore
     this.refused.push(old)
@@ -194,7 +204,11 @@ export class Patch {
     const focused = served.find((old) => copy.twinOf(old).contains(document.activeElement))
     const unmoved = unmovedOf(oldParent, newParent, pairs, focused)
     const standIns = new StandIns(strangers.filter(isElement))
-    const list: List = { oldParent, newParent, live, pairs, unmoved, strangers, standIns }
+    const unknown = new Set<Node>(strangers)
+    for (const one of strangers.length ? [oldParent, newParent].flatMap(childrenOf) : []) {
+      for (const standIn of standIns.of(one)) unknown.delete(standIn)
+    }
+    const list: List = { oldParent, newParent, live, pairs, unmoved, strangers, standIns, unknown }
     if (this.#isForeign(list) || this.#replacesWidget(list)) this.#updateInPlace(list)
     else this.#updateList(list)
   }
@@ -213,8 +227,8 @@ export class Patch {
       return
     }
     this.#step(() => {
-      const peers = childrenOf(live)
-      old.replaceChildren(...[...next.childNodes].map((child) => this.#create(child, peers)))
+      this.#applied.before.set(live, childrenOf(live))
+      old.replaceChildren(...[...next.childNodes].map((child) => this.#create(child)))
       live.replaceChildren(...[...old.childNodes].map((child) => this.#versions.copy.twinOf(child)))
     })
   }
@@ -223,25 +237,25 @@ export class Patch {
    * Reports whether a script has added to a list what the server does not send: a text, further
    * rows, or a form in place of a row. The server's rows then have no certain place among them.
    */
-  #isForeign({ oldParent, newParent, strangers, standIns }: List): boolean {
+  #isForeign({ newParent, strangers, unknown }: List): boolean {
     if (!strangers.length) return false
-    const news = childrenOf(newParent)
-    const known = new Set([...childrenOf(oldParent), ...news].flatMap((one) => standIns.of(one)))
-    const kinds = new Set(news.filter((one) => one.hasAttribute('class')).map(kindOf))
-    return strangers.some((one) => {
-      if (!isElement(one)) return true
-      return known.has(one) ? this.#work.isIn(one) : isRow(one) || kinds.has(kindOf(one))
-    })
+    const kinds = new Set(childrenOf(newParent).map(kindOf))
+    const isItem = (one: Element) => isRow(one) || (one.hasAttribute('class') && kinds.has(kindOf(one)))
+    return strangers.some((one) => !isElement(one) || (unknown.has(one) ? isItem(one) : this.#work.isIn(one)))
   }
 
   /**
-   * Reports whether a part of the layout would be replaced in which a script has drawn something.
-   * Its successor would stay blank, and may differ only in a random id.
+   * Reports whether a part of the layout would be replaced that a script has drawn in, or has
+   * replaced itself. Its successor would stay as served, and may differ only in a random id.
    */
-  #replacesWidget({ oldParent, newParent, pairs }: List): boolean {
+  #replacesWidget({ oldParent, newParent, pairs, unknown }: List): boolean {
+    const { copy } = this.#versions
     if (childrenOf(newParent).every((next) => pairs.has(next))) return false
     const paired = new Set(pairs.values())
-    return childrenOf(oldParent).some((old) => !paired.has(old) && !isRecord(old) && this.#versions.copy.hasWidget(old))
+    const isDrawn = (old: Element) => (copy.twinOf(old).isConnected ? copy.hasWidget(old) : unknown.size > 0)
+    // The columns of a board look like records, and their cards may live on.
+    const isLayout = (old: Element) => !isRecord(old) || (!isRow(old) && old.querySelector(ROW) !== null)
+    return childrenOf(oldParent).some((old) => !paired.has(old) && isLayout(old) && isDrawn(old))
   }
 
   /** Updates the children that a list has, and neither adds, removes nor moves any. */
@@ -298,7 +312,7 @@ export class Patch {
   /** Gives a list the new version's children: the `kept` ones, and new ones for the others. */
   #rearrange({ oldParent, newParent, live, unmoved }: List, kept: Pairs, obsolete: ReadonlySet<Node>): void {
     const { copy } = this.#versions
-    const peers = childrenOf(live)
+    this.#applied.before.set(live, childrenOf(live))
     const keptOlds = new Set(kept.values())
     for (const node of obsolete) detach(node)
     for (const old of [...oldParent.childNodes]) if (!keptOlds.has(old)) detach(old)
@@ -308,7 +322,7 @@ export class Patch {
     let hasMoved = false
     for (const next of newParent.childNodes) {
       const old = kept.get(next)
-      const node = old ?? this.#create(next, peers)
+      const node = old ?? this.#create(next)
       const twin = copy.twinOf(node)
       // A text moves with the element before it.
       if (isElement(next)) hasMoved = !old || !unmoved.has(old)
@@ -320,10 +334,10 @@ export class Patch {
     }
   }
 
-  #create(next: ChildNode, peers: readonly Element[]): ChildNode {
+  #create(next: ChildNode): ChildNode {
     const { copy } = this.#versions
     const node = copy.add(next)
-    if (isElement(node)) this.#added.set(copy.twinOf(node), peers)
+    if (isElement(node)) this.#applied.added.push(copy.twinOf(node))
     return node
   }
 }

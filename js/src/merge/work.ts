@@ -5,13 +5,11 @@
 import type { FirstResponse } from './answer.js'
 import type { Copy } from './copy.js'
 import { editedFields, hostOf, NO_PAUSE, uneditedValue } from './edits.js'
-import { currentValue, FIELD, type Field, fieldsIn, formOf, HIDDEN, nameOf, TEXT, TICK } from './fields.js'
+import { currentValue, EDITOR, FIELD, type Field, fieldsIn, formOf, HIDDEN, nameOf, TEXT, TICK } from './fields.js'
 import { groupBy, type Heirs, isRow, marksOf, ROW } from './identity.js'
 
 /** A search saves nothing, so its field stands alone. */
 const SEARCH = '[type=search],[role=search] *,form[method="get" i] *'
-/** What these show is not the value of a field. */
-const EDITOR = '[contenteditable],iframe'
 
 /** One comparison of a page with a new version. */
 export interface Versions {

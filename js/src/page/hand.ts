@@ -50,6 +50,10 @@ export class Hand {
     on<PointerEvent>('pointerout', ({ relatedTarget }) => {
       if (!relatedTarget) this.#pointer = undefined
     })
+    // A browser cancels the pointer while its user drags something.
+    on('drag dragend', ({ type }) => {
+      this.#isPressed = type === 'drag'
+    })
     // The press alone would give another record's field the focus.
     on<MouseEvent>('pointerdown', (event) => {
       this.#isVoid = this.#isTrapped(event)

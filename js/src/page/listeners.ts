@@ -3,14 +3,17 @@
 // A page may bind a listener to each Delete button at load, which asks for a confirmation. A row
 // that a merge has added has none, so its button would delete at once.
 import { isElement, kindOf } from '../merge/identity.js'
-import type { Added } from '../merge/patch.js'
+import type { Applied } from '../merge/patch.js'
 import { cancel, on } from './events.js'
+
+/** A listener to one of these may confirm an action, or save a field. */
+const ACTIONS = ['click', 'submit', 'change', 'input', 'blur']
 
 /** The elements that the page's scripts have bound, and the ones that merges have added. */
 export class Listeners {
   readonly #bound = new WeakSet<EventTarget>()
   readonly #added = new WeakSet<Element>()
-  /** The children that a list had before it first gained one. They may have left it since. */
+  /** The children that a list had before its first change. They may have left it since. */
   readonly #loaded = new WeakMap<Node, readonly Element[]>()
 
   /** `onRefused` is called in place of a refused click. */
@@ -18,7 +21,7 @@ export class Listeners {
     const bound = this.#bound
     const { addEventListener } = EventTarget.prototype
     EventTarget.prototype.addEventListener = function (this: EventTarget | undefined, ...all) {
-      if (isElement(this) && ['click', 'change', 'submit'].includes(all[0])) bound.add(this)
+      if (isElement(this) && ACTIONS.includes(all[0])) bound.add(this)
       addEventListener.apply(this, all)
     }
     on('click', (event) => {
@@ -28,12 +31,9 @@ export class Listeners {
     })
   }
 
-  noteAdded(added: Added): void {
-    for (const [element, peers] of added) {
-      const list = element.parentNode
-      this.#added.add(element)
-      if (list && !this.#loaded.has(list)) this.#loaded.set(list, peers)
-    }
+  noteMerge({ added, before }: Applied): void {
+    for (const element of added) this.#added.add(element)
+    for (const [list, children] of before) if (!this.#loaded.has(list)) this.#loaded.set(list, children)
   }
 
   /** Reports whether a click passes a new element that lacks the listener of all its like. */

@@ -28,9 +28,17 @@ export interface Owner {
 /** A response that the page does not show completely. */
 interface Pending {
   readonly requestedAt: number
-  /** Whether it was fetched only to see which new texts stay the same. */
-  readonly isConfirmation: boolean
+  readonly round: Round
 }
+
+/**
+ * A new text in a held field may be a clock's, so another response must show that it stays:
+ *
+ * - `first`: the response before this one has left no such doubt.
+ * - `confirmation`: this response was fetched only for that doubt, and ends it.
+ * - `further`: a signal has come before the confirmation, so this response may have news too.
+ */
+type Round = 'first' | 'confirmation' | 'further'
 
 /** A merge that waits for the user's hand, or for a response from after the page's last write. */
 interface Wait {
@@ -70,7 +78,8 @@ export class Screen {
   /** Takes a response. `isUnprompted` says that only `fetchAgain` has asked for it. */
   receive(body: Element, requestedAt: number, isUnprompted: boolean): void {
     this.#merge.receive(body)
-    this.#pending = { requestedAt, isConfirmation: this.#wantsConfirmation && isUnprompted }
+    const later = isUnprompted ? 'confirmation' : 'further'
+    this.#pending = { requestedAt, round: this.#wantsConfirmation ? later : 'first' }
     this.#wantsConfirmation = false
     this.update()
   }
@@ -101,7 +110,7 @@ export class Screen {
     this.#owner.report()
   }
 
-  #follow(plan: Plan, { requestedAt, isConfirmation }: Pending): void {
+  #follow(plan: Plan, { requestedAt, round }: Pending): void {
     const wait = { since: this.#wait?.since ?? performance.now(), hasNews: plan.isVisible || plan.isBehind }
     // The response may lack that write, and would undo what the page's script has shown of it.
     if (writesEndAt() > requestedAt) {
@@ -110,10 +119,10 @@ export class Screen {
       this.#keepWaiting(wait)
       return
     }
-    this.#wantsConfirmation = plan.isUnsure && !isConfirmation
+    this.#wantsConfirmation = plan.isUnsure && round !== 'confirmation'
     if (this.#wantsConfirmation) this.#owner.fetchAgain()
-    // One notice is better than two, so a form's notice waits until it can name all fields.
-    if (!this.#wantsConfirmation) {
+    // One notice is better than two, so it waits for one response that can name all fields.
+    if (!plan.isUnsure || round !== 'first') {
       this.#isBehind = plan.isBehind
       this.conflicts = plan.conflicts
     }
@@ -142,10 +151,10 @@ export class Screen {
     if (title !== this.#title) document.title = title
     this.#title = title
     hand.shield(() => {
-      const added = plan.apply()
-      listeners.noteAdded(added)
-      for (const element of added.keys()) Object(globalThis).htmx?.process(element)
-      if (plan.isVisible) announceMerge([...added.keys()])
+      const applied = plan.apply()
+      listeners.noteMerge(applied)
+      for (const element of applied.added) Object(globalThis).htmx?.process(element)
+      if (plan.isVisible) announceMerge(applied.added)
     })
   }
 }

@@ -6,7 +6,8 @@ import { keyOf, type Offer } from '../notice/notice.js'
 import { cancel, on } from './events.js'
 
 /** With these, htmx sends the form around a button, and there is no `submit` event. */
-const HTMX_BUTTON = 'button:is([hx-post],[hx-put],[hx-patch],[data-hx-post],[data-hx-put],[data-hx-patch])'
+const HTMX_BUTTON =
+  ':is(button,[type=submit]):is([hx-post],[hx-put],[hx-patch],[data-hx-post],[data-hx-put],[data-hx-patch])'
 
 /** Begins to watch submissions. `onHeld` is called in place of a held one. */
 export function holdSubmissions(conflictsNow: () => readonly Conflict[], onHeld: (offer: Offer) => void): void {

@@ -114,11 +114,11 @@ export class BladeRegions {
     const hasComponent = region.querySelector(COMPONENT) ?? pending?.querySelector(COMPONENT)
     if (pending && meaningOf(pending) === shown.meaning && isExact && !hasComponent) {
       const plan = merge.plan()
-      const added = plan.apply()
+      const { added } = plan.apply()
       if (plan.isComplete) shown.pending = undefined
       // No request is made only to tell a new text from a clock's, so either is offered.
       shown.conflicts = plan.isBehind || plan.isUnsure ? plan.conflicts : undefined
-      if (plan.isVisible) announceMerge([...added.keys()])
+      if (plan.isVisible) announceMerge(added)
     } else if (hasUnsentInput(region)) {
       shown.conflicts = []
     } else {
