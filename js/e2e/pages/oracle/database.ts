@@ -73,10 +73,14 @@ export class Database {
     return true
   }
 
-  /** Makes a colleague's change to one of the first `shown` tasks, and describes it. */
-  change(shown: number): string {
+  /**
+   * Makes a colleague's change to one of the first `shown` tasks, and describes it. It prefers the
+   * task on which the user is working, since most harm needs both to meet.
+   */
+  change(shown: number, usersId?: number): string {
     const dice = this.#dice
-    const task = dice.pick(this.tasks.slice(0, shown))
+    const usersTask = this.tasks.find(({ id }) => id === usersId)
+    const task = usersTask && dice.chance(0.4) ? usersTask : dice.pick(this.tasks.slice(0, shown))
     const kind = dice.pick(['insert', 'insert', 'delete', 'delete', 'rename', 'annotate', 'reorder', 'move', 'touch'])
     if (!task || (kind === 'insert' && this.tasks.length < MOST_TASKS)) {
       const place = dice.chance(0.6) ? 0 : dice.between(0, this.tasks.length)

@@ -175,7 +175,7 @@ class Run {
     const control = this.#dice.chance(0.35) ? undefined : this.#dice.pick(controls)
     const scene = this.#dice.pick(SCENES.filter((one) => one.control === control))
     const id = scene && this.#dice.pick(tasksFor(scene.control))
-    if (scene && id) await scene.play(user, id, () => this.#change())
+    if (scene && id) await scene.play(user, id, () => this.#change(id))
     else await this.#watch(user)
   }
 
@@ -189,11 +189,11 @@ class Run {
     if (counts && judge.isCurrent(user.screen, user)) this.outcome.merged++
   }
 
-  #change(): void {
+  #change(usersId?: number): void {
     const { database, application, log } = this.#setting
     database.minute++
     for (let left = this.#dice.pick([1, 1, 2, 3]); left > 0; left--) {
-      log(`A colleague ${database.change(application.limit)}`)
+      log(`A colleague ${database.change(application.limit, usersId)}`)
     }
   }
 }
