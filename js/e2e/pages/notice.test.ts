@@ -1,4 +1,5 @@
 // The notice, and the ways in which a page falls behind or ends.
+import { readFileSync } from 'node:fs'
 import type { Response } from 'express'
 import { describe, expect, it } from 'vitest'
 import type { PageStage } from '../fixtures/stage.js'
@@ -138,14 +139,17 @@ inBrowsers((open, browser) => {
       expect((await partOf(tab, 'notice')).isDark).toBe(isDark)
     })
 
-    it('fits 360 pixels, also with a long value', async () => {
-      const tab = await openConflict({ lang: 'de' }, '', 'W'.repeat(500))
-      const size = { width: 360, height: 640 }
+    it('fits beside the focused field on a phone with its keyboard, also with a long value', async () => {
+      const tab = await openConflict({ lang: 'de' }, '<div style="height: 120px"></div>', 'W'.repeat(500))
+      const size = { width: 360, height: 300 }
       await Object(tab.page)[browser === 'Firefox' ? 'setViewport' : 'setViewportSize'](size)
       for (const name of ['notice', 'text', 'refresh', 'close']) {
         const { left, right } = await partOf(tab, name)
         expect([name, left >= 0, right <= size.width]).toEqual([name, true, true])
       }
+      const field = await tab.page.evaluate(() => document.activeElement?.getBoundingClientRect().toJSON())
+      const isClear = ({ top, bottom }: { top: number; bottom: number }) => top >= field.bottom || bottom <= field.top
+      await expect.poll(async () => isClear(await partOf(tab, 'notice'))).toBe(true)
     })
 
     it.each([
@@ -221,6 +225,32 @@ inBrowsers((open, browser) => {
     await tab.goto()
     await tab.change()
     expect([await tab.state(), await tab.texts('p')]).toEqual(['live', ['1']])
+  })
+
+  it.each([
+    ['an idle page', '', 'deployed', 2],
+    ['no page with edits', 'Mine', 'deployed', 1],
+    ['no paused page', '', 'paused', 1],
+  ])("the changelog's listener reloads %s", async (_, typed, end, expected) => {
+    const changelog = readFileSync(new URL('../../../CHANGELOG.md', import.meta.url), 'utf8')
+    const [, listener] = /```js\n(document.addEventListener\('tidewire:outdated'.*?)```/s.exec(changelog) ?? []
+    // This listener counts the loads that are about to begin.
+    const head = `<script>${listener}; onbeforeunload = () => void sessionStorage.loads++; sessionStorage.loads ??= 1</script>`
+    const tab = await open()
+    const later = end === 'paused' ? { head, ticket: 'paused' } : { head: head + importing(2) }
+    tab.serve(
+      '/',
+      () => `<p>${tab.refreshes}</p><input>`,
+      () => (tab.refreshes ? later : { head }),
+    )
+    await tab.goto()
+    await tab.page.focus('input')
+    await tab.page.keyboard.type(typed)
+    if (expected === 1) await tab.change()
+    else await tab.page.evaluate(() => void stage.signal() || void stage.pass(100))
+    const shown = () =>
+      tab.page.evaluate(() => [Number(sessionStorage.loads), document.querySelector('p')?.textContent])
+    await expect.poll(() => shown().catch(String)).toEqual([expected, String(expected - 1)])
   })
 
   it('a page outlasts an error of its server', async () => {

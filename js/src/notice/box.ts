@@ -5,20 +5,24 @@ import { createTimer } from '../util/timer.js'
 const ANNOUNCE_MS = 50
 /** A click that comes this soon was aimed at what the notice has covered. */
 const REACTION_MS = 500
+/** In pixels, the notice keeps this distance from the window's edge and from a field together. */
+const MARGINS = 20
+/** Where it has less room, the notice still shows this much, and scrolls. */
+const MIN_HEIGHT = 50
 
 // The host has the colour of the page's text. A light text gets a dark box, and a dark one a white.
 const STYLE =
   ':host{display:contents}' +
   'div{position:fixed;inset:12px 0 auto;margin:0 auto;box-sizing:border-box;width:fit-content;' +
   'max-width:min(100% - 24px,44em);display:flex;flex-wrap:wrap;justify-content:end;align-items:center;gap:8px;' +
-  'padding:8px 8px 8px 16px;border:1px solid #8888;border-radius:8px;box-shadow:0 2px 12px #0004;' +
+  'padding:8px 48px 8px 16px;border:1px solid #8888;border-radius:8px;box-shadow:0 2px 12px #0004;' +
   'font:14px/1.4 system-ui;text-align:start;background:Canvas;color:CanvasText;' +
   'color:inherit;background:lch(from currentColor clamp(14,(50 - l)*999,100) 0 0)}' +
   '.low{inset:auto 0 12px}' +
   'span{flex:auto;white-space:pre-line;overflow-wrap:anywhere}' +
   'button{font:inherit;color:inherit;background:none;min-height:32px;padding:0 12px;cursor:pointer;' +
   'border:1px solid #888;border-radius:6px}' +
-  '[part=close]{border:0}' +
+  '[part=close]{position:absolute;top:8px;right:6px;border:0}' +
   '@media print{div{display:none}}'
 
 /** What the notice says. */
@@ -85,15 +89,19 @@ export class Box {
     this.#host.remove()
   }
 
-  /** Moves to the bottom of the window while the focused element is where the notice would be. */
+  /** Takes the larger space above or below the focused field, if it would otherwise cover that. */
   #avoidFocus(): void {
     const focused = document.activeElement
     if (!focused || focused === this.#host) return
     this.#box.className = ''
+    this.#box.style.maxHeight = ''
     const own = this.#box.getBoundingClientRect()
     const { top, bottom, left, right } = focused.getBoundingClientRect()
     const covers = top < own.bottom && bottom > own.top && left < own.right && right > own.left
-    if (covers && focused.matches(':read-write,input,select,button,iframe')) this.#box.className = 'low'
+    if (!covers || !focused.matches(':read-write,input,select,button,a,iframe')) return
+    const below = innerHeight - bottom
+    if (below > top) this.#box.className = 'low'
+    this.#box.style.maxHeight = `${Math.max(top - MARGINS, below - MARGINS, MIN_HEIGHT)}px`
   }
 
   #button(name: string, act: () => void): HTMLElement {

@@ -1,6 +1,6 @@
 // @vitest-environment happy-dom
 // What only the helpers for Blade, Livewire and Inertia do. policy.test.ts has what they share.
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { keepInertiaFresh } from '../../src/integrations/laravel/index.js'
 import { FakeRouter, fakeLivewire, loadViews } from '../support/laravel.js'
 import { addField, pass, Site, type } from '../support/refetch.js'
@@ -83,6 +83,26 @@ describe('Blade', () => {
     menu?.setAttribute('class', 'open')
     await change(site)
     expect([holder.textContent, menu?.isConnected, menu?.className, site.tickets]).toEqual(['2', true, 'open', ['t2']])
+  })
+
+  it('offers what it cannot merge, and says when its page is lost', async () => {
+    const reasons: string[] = []
+    const listening = new AbortController()
+    onTestFinished(() => listening.abort())
+    const note = (event: Event) => reasons.push((event as CustomEvent).detail.reason)
+    document.addEventListener('tidewire:outdated', note, { signal: listening.signal })
+    const { site, holder } = await openViews('', (version) => `<span data-version="${version}"><input></span>`)
+    leaveText('Buy', holder.querySelector('input') as HTMLInputElement)
+    await change(site)
+    const notice = document.querySelector('tidewire-notice')?.shadowRoot
+    expect(notice?.querySelector('[part=text]')?.textContent).toBe('This page has changed.')
+    expect(holder.querySelector('span')?.dataset.version).toBe('1')
+    site.script = () => ({ status: 404 })
+    await change(site)
+    expect(reasons).toEqual(['changed', 'unavailable'])
+    holder.replaceChildren()
+    site.onResponse()
+    expect(document.querySelector('tidewire-notice')).toBeNull()
   })
 
   it('holds the changes of an edited field until its text is gone', async () => {

@@ -38,6 +38,8 @@ export class BladeRegions {
   readonly #rest = createTimer()
   /** Whether the application refuses the page, and the reload waits. */
   #isLost = false
+  /** The regions that the page had when the notice was last decided. */
+  #judged: readonly Element[] = []
 
   constructor() {
     onEdit(() => this.#update())
@@ -52,6 +54,13 @@ export class BladeRegions {
     }
     this.#shown.set(region, shown)
     return shown
+  }
+
+  /** Removes the notice if a visit has replaced the regions that it was about. */
+  noteVisit(): void {
+    if (this.#judged.some((region) => region.isConnected)) return
+    this.#isLost = false
+    this.#notice.clear()
   }
 
   /** Returns the visible text of the server's last version of a region. */
@@ -98,7 +107,8 @@ export class BladeRegions {
       return
     }
     for (const region of regions) this.#show(region)
-    const behind = regionsOf(document).flatMap((region) => {
+    this.#judged = regionsOf(document)
+    const behind = this.#judged.flatMap((region) => {
       const { conflicts } = this.adopt(region)
       return conflicts ? [conflicts] : []
     })

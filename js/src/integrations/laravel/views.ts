@@ -33,6 +33,7 @@ export function keepViewsFresh(source: SignalSource, options: LaravelOptions = {
 
   function scan(): void {
     const owners = regionsByOwner()
+    blade.noteVisit()
     for (const region of owners.get(document) ?? []) blade.adopt(region)
     for (const [owner, { ticket, stop }] of waits) {
       if (ticketOf(owners.get(owner) ?? []) === ticket && owners.has(owner)) continue
