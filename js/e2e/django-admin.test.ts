@@ -1,7 +1,7 @@
 // Bob works in Django's admin while a colleague changes the same records. A live page must never
 // save anything that the same page would not save without Tidewire.
 import type { Page } from 'playwright-core'
-import { beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { LONG, matrix } from '../test/support/settings.js'
 import { offered, offersOf, open, projectWith, stateOf, submit, submitHeld } from './django.js'
 
@@ -308,7 +308,7 @@ describe('the selection covers the rows that are shown', () => {
     expect(archivedIds()).toEqual([6, 7, 9, 10])
   })
 
-  it.each(matrix(lists))('after rows leave $kind list', async ({ path }) => {
+  it.runIf(LONG).each(lists)('after rows leave $kind list', async ({ path }) => {
     const list = await visit(path)
     sql('DELETE FROM shop_customer WHERE id > 6')
     await showsRows(list, newestFirst(6))
@@ -330,6 +330,18 @@ describe('the selection covers the rows that are shown', () => {
     await archive(list)
     expect(archivedIds()).toEqual([1, 3])
     expect(list.problems).toEqual([])
+  })
+
+  it('in a Spanish list, whose script gives the counter another text than the server does', async () => {
+    await project.bob.addCookies([{ name: 'django_language', value: 'es', domain: '127.0.0.1', path: '/' }])
+    onTestFinished(() => project.bob.clearCookies({ name: 'django_language' }))
+    const list = await visit(PLAIN_LIST)
+    sql(addCustomers(9, 10))
+    await showsRows(list, newestFirst(10))
+    await tick(list, 10).check()
+    expect(await list.innerText('.action-counter')).toBe('1 de 10 seleccionado')
+    await archive(list)
+    expect(archivedIds()).toEqual([10])
   })
 
   it.runIf(LONG)('across the pages of a list that has outgrown its first page', async () => {

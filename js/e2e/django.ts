@@ -15,7 +15,10 @@ const TIMEOUT_MS = 60_000
 const SAVE = '[name=_save]'
 // The locked Python has setuptools, so pip needs no registry. For pip, "0" turns isolation off.
 const OFFLINE = { PIP_NO_INDEX: '1', PIP_NO_BUILD_ISOLATION: '0' }
-const HASHERS = `PASSWORD_HASHERS = ['django.contrib.auth.hashers.MD5PasswordHasher']`
+const SETTINGS = `
+MIDDLEWARE += ['django.middleware.locale.LocaleMiddleware']
+PASSWORD_HASHERS = ['django.contrib.auth.hashers.MD5PasswordHasher']
+`
 const USERS = `[User.objects.create_superuser(name, password='secret') for name in ('ann', 'bob')]`
 
 /** The `detail` of an event `tidewire:outdated`. */
@@ -91,7 +94,7 @@ export class Project {
     env.PATH = `${join(folder, '.venv/bin')}:${env.PATH}`
     cpSync(repository('js/e2e/fixtures/django'), folder, { recursive: true })
     this.#shell('python -m django startproject mysite .')
-    appendFileSync(join(folder, 'mysite/settings.py'), `\nINSTALLED_APPS += ['${application}']\n${HASHERS}\n`)
+    appendFileSync(join(folder, 'mysite/settings.py'), `${SETTINGS}INSTALLED_APPS += ['${application}']\n`)
     this.#shell(`python manage.py migrate --run-syncdb && python manage.py shell -c "${USERS}"`)
   }
 
