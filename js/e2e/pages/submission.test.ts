@@ -19,20 +19,23 @@ import {
 } from './cases.js'
 import { inBrowsers, type Tab } from './stage.js'
 
-/** How a page sends its form: the attributes of that and of its button, and the page's scripts. */
+/** How a page sends its form: the attributes of that, its button, and the page's scripts. */
 interface Sender {
   readonly form?: string
   readonly button?: string
   readonly head?: string
 }
 
+const BUTTON = '<button class="save">Save</button>'
 const HX_POST = 'hx-post="/save" hx-swap="none"'
+const HX_BUTTON = `<button class="save" ${HX_POST}>Save</button>`
 const SENDERS: [string, Sender][] = [
   ['a plain form', {}],
   ['a form of htmx 2', { form: HX_POST, head: library('htmx-2') }],
-  ['a button of htmx 2', { button: HX_POST, head: library('htmx-2') }],
+  ['a button of htmx 2', { button: HX_BUTTON, head: library('htmx-2') }],
+  ['a submit input of htmx 2', { button: `<input type="submit" class="save" ${HX_POST}>`, head: library('htmx-2') }],
   ['a form of htmx 4', { form: HX_POST, head: library('htmx-4') }],
-  ['a button of htmx 4', { button: HX_POST, head: library('htmx-4') }],
+  ['a button of htmx 4', { button: HX_BUTTON, head: library('htmx-4') }],
   ['a form of Turbo', { head: library('turbo') }],
 ]
 const FETCH = `await fetch('/save', { method: 'POST', body: new URLSearchParams(new FormData(target)) })`
@@ -43,15 +46,14 @@ const pressEnter = (tab: Tab) => tab.page.focus('[name=title]').then(() => tab.p
 
 inBrowsers((open) => {
   /** Loads an order's form, and types its title. The test changes `order`. */
-  async function editOrder({ form = '', button = '', head = '' }: Sender = {}, more = () => '') {
+  async function editOrder({ form = '', button = BUTTON, head = '' }: Sender = {}, more = () => '') {
     const tab = await open()
     const writes = recordWrites(tab)
     const order = { title: '', status: 'New', version: 1, total: 10 }
     const body = () => `<form method="post" action="/save" ${form}>
       <label>Title <input name="title" value="${order.title}"></label>
       <label>Status <select name="status">${options(['New', 'Paid', 'Sent'], order.status)}</select></label>
-      ${hidden('version', order.version)}${more()}<p>${order.total} euros</p>
-      <button class="save" ${button}>Save</button></form>`
+      ${hidden('version', order.version)}${more()}<p>${order.total} euros</p>${button}</form>`
     await visit(tab, body, head)
     await type(tab, '[name=title]', 'Mine')
     const change = (values: Partial<typeof order>) => {
