@@ -297,7 +297,7 @@ describe('the selection covers the rows that are shown', () => {
     expect(list.problems).toEqual([])
   })
 
-  it.each(matrix(lists.toReversed()))('in a range from a new row to an old one in $kind list', async ({ path }) => {
+  it.each(matrix([...lists].reverse()))('in a range from a new row to an old one in $kind list', async ({ path }) => {
     const list = await visit(path)
     sql(`${addCustomers(9, 10)}; DELETE FROM shop_customer WHERE id = 8`)
     await showsRows(list, [10, 9, ...newestFirst(7)])
