@@ -247,7 +247,11 @@ inBrowsers((open, browser) => {
     await tab.page.focus('input')
     await tab.page.keyboard.type(typed)
     if (expected === 1) await tab.change()
-    else await tab.page.evaluate(() => void stage.signal() || void stage.pass(100))
+    else
+      await tab.page.evaluate(() => {
+        stage.signal()
+        void stage.pass(100)
+      })
     const shown = () =>
       tab.page.evaluate(() => [Number(sessionStorage.loads), document.querySelector('p')?.textContent])
     await expect.poll(() => shown().catch(String)).toEqual([expected, String(expected - 1)])

@@ -24,7 +24,12 @@ const KEY = /(id|pk|key|slug)\]?$/i
 export type Pairs = Map<ChildNode, ChildNode>
 
 /** In a form, a field named `children` would hide that property. */
-export const childrenOf = (parent: Node): Element[] => [...parent.childNodes].filter(isElement)
+export function childrenOf(parent: Element): Element[] {
+  const children = []
+  for (let child = parent.firstElementChild; child; child = child.nextElementSibling) children.push(child)
+  return children
+}
+
 export const isElement = (node: unknown): node is Element => node instanceof Element
 export const isRow = (element: Element): boolean => element.matches(ROW)
 export const isKey = (element: Element): boolean =>
@@ -85,7 +90,7 @@ export function marksOf(element: Element, except?: string, marks: string[] = [])
     const id = element.getAttribute('id')
     if (id && !element.matches(FIELD)) marks.push(`#${id}`)
   }
-  for (let child = element.firstElementChild; child; child = child.nextElementSibling) {
+  for (const child of childrenOf(element)) {
     if (!except || !child.matches(except)) marksOf(child, except, marks)
   }
   return marks

@@ -4,8 +4,8 @@
 // the server changes, the page stays as it is, and its caller offers a refresh. Fix a new fault by
 // leaving more alone, and not by another rule for merging.
 //
-// `identity` says which elements are the same, `work` and `answer` what must stay, `conflicts` what
-// the user should be told, and only `patch` changes the page.
+// `identity` says which elements are the same, `work`, `answer` and `list` what must stay,
+// `conflicts` what the user should be told, and only `patch` changes the page.
 import { FirstResponse, type Origin } from './answer.js'
 import { type Conflict, HeldForms } from './conflicts.js'
 import { Copy } from './copy.js'

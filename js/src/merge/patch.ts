@@ -6,19 +6,17 @@
 //
 // The copy too gets only the differences. In Chromium, each insertion into a document takes time
 // for each of its forms, so rebuilding a table with a form in each row would take quadratic time.
-import type { Leftover } from './answer.js'
 import { FIELD, fieldsIn, HIDDEN, textOf } from './fields.js'
-import { childrenOf, isElement, isRecord, isRow, isTarget, kindOf, type Pairs, ROW, StandIns } from './identity.js'
+import { childrenOf, isElement, isRow, isTarget } from './identity.js'
+import { type Arrangement, List } from './list.js'
 import {
   changedAttributes,
   childHolding,
   contentOf,
   detach,
-  isContent,
   markupOf,
   newValueOf,
   place,
-  unmovedOf,
   updateAttribute,
 } from './nodes.js'
 import type { Versions, Work } from './work.js'
@@ -37,20 +35,6 @@ export interface Applied {
 interface Step {
   readonly run: () => void
   readonly isVisible: boolean
-}
-
-/** The children of one element: in the copy, in the new version, and the ones from scripts. */
-interface List {
-  readonly oldParent: Element
-  readonly newParent: Element
-  readonly live: Element
-  readonly pairs: Pairs
-  /** The paired elements of the copy that have kept their order. */
-  readonly unmoved: ReadonlySet<Node>
-  readonly strangers: readonly ChildNode[]
-  readonly standIns: StandIns
-  /** The strangers that show no record of the server. */
-  readonly unknown: ReadonlySet<Node>
 }
 
 /** The changes that can safely be made for one new version. */
@@ -191,26 +175,15 @@ export class Patch {
   }
 
   #updateChildren(oldParent: Element, newParent: Element): void {
-    const { copy, heirs } = this.#versions
-    const live = copy.twinOf(oldParent)
-    const served = [...oldParent.childNodes].filter(isContent)
-    const twins = new Set<Node>(served.map((old) => copy.twinOf(old)))
-    const strangers = [...live.childNodes].filter((child) => !twins.has(child) && isContent(child))
-    if (strangers.length && twins.size && [...twins].every((twin) => !twin.isConnected)) {
+    const list = new List(oldParent, newParent, this.#versions)
+    if (list.isRewritten) {
       this.#updateRewritten(oldParent, newParent)
       return
     }
-    const pairs = heirs.pairsIn(oldParent)
-    const focused = served.find((old) => copy.twinOf(old).contains(document.activeElement))
-    const unmoved = unmovedOf(oldParent, newParent, pairs, focused)
-    const standIns = new StandIns(strangers.filter(isElement))
-    const unknown = new Set<Node>(strangers)
-    for (const one of strangers.length ? [oldParent, newParent].flatMap(childrenOf) : []) {
-      for (const standIn of standIns.of(one)) unknown.delete(standIn)
-    }
-    const list: List = { oldParent, newParent, live, pairs, unmoved, strangers, standIns, unknown }
-    if (this.#isForeign(list) || this.#replacesWidget(list)) this.#updateInPlace(list)
-    else this.#updateList(list)
+    const freedom = list.freedom(this.#work)
+    if (freedom === 'free') this.#updateList(list)
+    else this.#skip(list.differs)
+    if (freedom === 'in-place') for (const [next, old] of list.pairs) this.#update(old, next)
   }
 
   /**
@@ -233,85 +206,18 @@ export class Patch {
     })
   }
 
-  /**
-   * Reports whether a script has added to a list what the server does not send: a text, further
-   * rows, or a form in place of a row. The server's rows then have no certain place among them.
-   */
-  #isForeign({ newParent, strangers, unknown }: List): boolean {
-    if (!strangers.length) return false
-    const kinds = new Set(childrenOf(newParent).map(kindOf))
-    const isItem = (one: Element) => isRow(one) || (one.hasAttribute('class') && kinds.has(kindOf(one)))
-    return strangers.some((one) => !isElement(one) || (unknown.has(one) ? isItem(one) : this.#work.isIn(one)))
-  }
-
-  /**
-   * Reports whether a part of the layout would be replaced that a script has drawn in, or has
-   * replaced itself. Its successor would stay as served, and may differ only in a random id.
-   */
-  #replacesWidget({ oldParent, newParent, pairs, unknown }: List): boolean {
-    const { copy } = this.#versions
-    if (childrenOf(newParent).every((next) => pairs.has(next))) return false
-    const paired = new Set(pairs.values())
-    const isDrawn = (old: Element) => (copy.twinOf(old).isConnected ? copy.hasWidget(old) : unknown.size > 0)
-    // The columns of a board look like records, and their cards may live on.
-    const isLayout = (old: Element) => !isRecord(old) || (!isRow(old) && old.querySelector(ROW) !== null)
-    return childrenOf(oldParent).some((old) => !paired.has(old) && isLayout(old) && isDrawn(old))
-  }
-
-  /** Updates the children that a list has, and neither adds, removes nor moves any. */
-  #updateInPlace({ oldParent, newParent, pairs, unmoved }: List): void {
-    const paired = new Set<Node>([...pairs].flat())
-    const isUnpaired = (node: Node) => !paired.has(node) && isContent(node)
-    const hasMoved = unmoved.size < childrenOf(oldParent).length
-    this.#skip(hasMoved || [...oldParent.childNodes, ...newParent.childNodes].some(isUnpaired))
-    for (const [next, old] of pairs) this.#update(old, next)
-  }
-
   #updateList(list: List): void {
-    const { copy, first } = this.#versions
-    const { oldParent, newParent, pairs, unmoved, standIns } = list
-    const obsolete = new Set<Node>()
-    /** Marks a script's version of a record for removal, and reports whether there is one. */
-    const takeStandIn = (served: Node): boolean => {
-      const standIn = isElement(served) && standIns.of(served).find((one) => !obsolete.has(one))
-      if (standIn) obsolete.add(standIn)
-      return Boolean(standIn)
-    }
-
-    const kept: Pairs = new Map()
-    for (const next of newParent.childNodes) {
-      const old = pairs.get(next)
-      const isSwapped = old && !copy.twinOf(old).isConnected && markupOf(old) !== markupOf(next)
-      if (!old) takeStandIn(next)
-      else if (!(isSwapped && (takeStandIn(next) || takeStandIn(old)))) kept.set(next, old)
-    }
-    for (const [next, old] of kept) this.#update(old, next)
-
-    const paired = new Set(pairs.values())
-    const news = childrenOf(newParent)
-    const isReplaced = news.some((next) => !pairs.has(next))
-    const leftovers: Leftover[] = []
-    for (const old of oldParent.childNodes) {
-      if (paired.has(old)) continue
-      const twin = copy.twinOf(old)
-      const leftover = isElement(old) && twin.isConnected && first.leftoverOf(old, news, isReplaced)
-      if (leftover) leftovers.push(leftover)
-      else obsolete.add(twin)
-      if (!twin.isConnected) takeStandIn(old)
-    }
-    this.#skip(leftovers.includes('unknown'))
-
-    const hasMoved = [...kept.values()].some((old) => isElement(old) && !unmoved.has(old))
-    if (!hasMoved && kept.size === oldParent.childNodes.length && kept.size === newParent.childNodes.length) return
-    this.#step(() => {
-      this.hasLeftover ||= leftovers.includes('unknown')
-      this.#rearrange(list, kept, obsolete)
-    })
+    const arrangement = list.arrange()
+    for (const [next, old] of arrangement.kept) this.#update(old, next)
+    this.#skip(arrangement.hasLeftover)
+    if (arrangement.hasChanged) this.#step(() => this.#rearrange(list, arrangement))
   }
 
   /** Gives a list the new version's children: the `kept` ones, and new ones for the others. */
-  #rearrange({ oldParent, newParent, live, unmoved }: List, kept: Pairs, obsolete: ReadonlySet<Node>): void {
+  #rearrange({ oldParent, newParent, unmoved }: List, { kept, obsolete, hasLeftover }: Arrangement): void {
     const { copy } = this.#versions
+    const live = copy.twinOf(oldParent)
+    this.hasLeftover ||= hasLeftover
     this.#applied.before.set(live, childrenOf(live))
     const keptOlds = new Set(kept.values())
     for (const node of obsolete) detach(node)
