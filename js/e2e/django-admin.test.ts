@@ -297,6 +297,22 @@ describe('the selection covers the rows that are shown', () => {
     expect(list.problems).toEqual([])
   })
 
+  it.runIf(LONG)('after a change that has waited for a tick', async () => {
+    const list = await visit(PLAIN_LIST)
+    sql(addCustomers(9, 9))
+    await showsRows(list, newestFirst(9))
+    await list.click('#action-toggle')
+    await list.click('#action-toggle')
+    sql(addCustomers(10, 10))
+    await showsRows(list, newestFirst(10))
+    await tick(list, 9).check()
+    sql('DELETE FROM shop_customer WHERE id = 10')
+    await offered(list, 'changed')
+    await tick(list, 9).uncheck()
+    await showsRows(list, newestFirst(9))
+    await expectSelection(list, [], 9)
+  })
+
   it.each(matrix([...lists].reverse()))('in a range from a new row to an old one in $kind list', async ({ path }) => {
     const list = await visit(path)
     sql(`${addCustomers(9, 10)}; DELETE FROM shop_customer WHERE id = 8`)

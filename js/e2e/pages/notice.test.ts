@@ -84,6 +84,17 @@ inBrowsers((open, browser) => {
       expect(await tab.notice()).toBe('A field has a new value:\nStatus: Paid')
     })
 
+    it('does not name a clock that two responses within one second have agreed on', async () => {
+      const tab = await open()
+      tab.serve('/', () => `<form><input name=title><input name=due value=${Math.max(tab.refreshes, 1)}></form>`)
+      await tab.goto('/', 0)
+      await tab.change()
+      await tab.page.focus('[name=title]')
+      await tab.page.keyboard.type('Mine')
+      await tab.change()
+      expect([await tab.state(), await tab.offers()]).toEqual(['live', []])
+    })
+
     it("shows a colleague's markup as text", async () => {
       const tab = await openConflict({}, '', '&lt;img src=x&gt;')
       expect(await tab.notice()).toContain('Status: <img src=x>')

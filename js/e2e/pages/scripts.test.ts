@@ -1,13 +1,16 @@
 // What a script has put into the page is the script's.
 import { describe, expect, it } from 'vitest'
 import {
+  aim,
   bindOnce,
   click,
   delegate,
   each,
   expectNoNotice,
+  expectNotice,
   expectOffered,
   library,
+  options,
   type,
   untilShown,
   visit,
@@ -36,6 +39,78 @@ inBrowsers((open) => {
     await tab.change()
     expect(await tab.texts('p')).toEqual(['Write to ann@example.com today.'])
     expect(await tab.texts('b')).toEqual(['2 orders'])
+  })
+
+  it("a chart's new data in an inline script is offered, and a token there costs one request", async () => {
+    const tab = await open()
+    let orders = 1
+    const data = () => `<script type="application/json">[${orders}]</script>`
+    await visit(tab, () => `<b>${orders}</b>${data()}<script>token = 'x${tab.refreshes}'</script>`)
+    await tab.change()
+    await tab.change()
+    expect(tab.refreshes).toBe(3)
+    await expectNoNotice(tab)
+    orders = 2
+    await tab.change()
+    expect(await tab.texts('b')).toEqual(['2'])
+    await expectOffered(tab, 'changed')
+  })
+
+  it('a token in the inherited headers of htmx 4 is no change', async () => {
+    const tab = await open()
+    const headers = () => `hx-headers:inherited='{"Token": "${tab.refreshes}"}'`
+    await visit(tab, () => `<main ${headers()}><b>${tab.refreshes}</b><input></main>`)
+    await type(tab, 'input', 'Mine')
+    await tab.change()
+    expect(await tab.texts('b')).toEqual(['1'])
+    await expectNoNotice(tab)
+  })
+
+  it("an option that the user has created in a popup is no news, and a colleague's is", async () => {
+    const tab = await open()
+    const owners = ['Ann']
+    await visit(tab, () => `<form method="post"><input><select name="owner">${options(owners)}</select></form>`)
+    await type(tab, 'input', 'Mine')
+    owners.push('Bob')
+    await tab.page.evaluate(() => document.querySelector('select')?.add(new Option('Bob', 'Bob', true, true)))
+    await tab.change()
+    await expectNoNotice(tab)
+    owners.push('Cy')
+    await tab.change()
+    await expectOffered(tab, 'changed')
+  })
+
+  it('a row that the user has swapped is offered if a colleague undoes that write at once', async () => {
+    const tab = await open()
+    const row = (state: string) =>
+      `<li id="task-1"><b>${state}</b><button hx-post="/close" hx-target="closest li" hx-swap="outerHTML">Close</button>`
+    tab.app.post('/close', (_, res) => void res.send(row('closed')))
+    await visit(tab, () => `<ul>${row('open')}</ul>`, library('htmx-2'))
+    await click(tab, 'button')
+    await untilShown(tab, 'b', ['closed'])
+    await tab.change()
+    await expectOffered(tab, 'changed')
+  })
+
+  it('a tooltip learns that its row has left the pointer', async () => {
+    const tab = await open()
+    let names = ['a']
+    const tooltip = bindOnce('b', `target.addEventListener('mouseout', () => (document.title = 'hidden'))`)
+    await visit(tab, () => `<table>${rows(names)}</table>`, tooltip)
+    await aim(tab, 'b')
+    names = []
+    await tab.change()
+    expect(await tab.page.evaluate(() => document.title)).toBe('hidden')
+  })
+
+  it('a list that was emptied still refuses a click on a new button without its listener', async () => {
+    const tab = await open()
+    let names = ['a']
+    const list = () => `<ul>${each(names, (name) => `<li><button data-task="${name}">Delete</button>`)}</ul>`
+    await visit(tab, list, bindOnce('button', `target.addEventListener('click', () => {})`))
+    for (names of [[], ['b']]) await tab.change()
+    await click(tab, 'button')
+    await expectNotice(tab, 'unbound')
   })
 
   describe.each(['htmx-2', 'htmx-4'])('a search with %s', (htmx) => {

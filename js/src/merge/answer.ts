@@ -43,9 +43,14 @@ export class FirstResponse {
     this.#origin = origin
   }
 
-  /** Notes that another response has come. */
-  followed(): void {
-    this.#isEarly ??= performance.now() < this.#loadedAt + EARLY_MS
+  /**
+   * Notes that another response has come. Reports whether it is likely to differ from the first one
+   * only by lacking a message.
+   */
+  followed(): boolean {
+    if (this.#isEarly !== undefined) return false
+    this.#isEarly = performance.now() < this.#loadedAt + EARLY_MS
+    return this.#isEarly && this.#origin === 'answer'
   }
 
   /** Notes that a response has been merged. What vanishes afterwards has been in two of them. */

@@ -87,7 +87,7 @@ export class HeldForms {
     const isNamed = ([, field]: Change) => !field.matches(UNNAMED) && !shifted.some((row) => field.name.startsWith(row))
     return {
       live,
-      isBehind: this.#hasNewSurroundings(old, next, own) || certain.length > 0,
+      isBehind: this.#hasNewSurroundings(old, next, own) || certain.length > 0 || hasNewChoices(old, next, live),
       isUnsure: certain.length < foreign.length,
       conflicts: certain.filter(isNamed).map(([before, field]) => conflictOf(this.#copy.twinOf(before), field)),
     }
@@ -120,7 +120,13 @@ function changedFields(old: Element, next: Element): Change[] {
 }
 
 const withoutValues = (element: Element): string =>
-  markupOf(element).replace(/ (?:value|checked|selected)="[^"]*"|(<textarea[^>]*>)[^<]*/g, '$1')
+  markupOf(element).replace(/ (?:value|checked)="[^"]*"|<option[^>]*>[^<]*<\/option>\s*|(<textarea[^>]*>)[^<]*/g, '$1')
+
+/** Reports whether a form has other options, unless a script has made the same change. */
+function hasNewChoices(old: Element, next: Element, live: Element): boolean {
+  const choicesOf = (form: Element) => optionsOf(form).map(textOf).sort().join()
+  return choicesOf(next) !== choicesOf(old) && choicesOf(next) !== choicesOf(live)
+}
 
 function conflictOf(live: Element, field: Field): Conflict {
   return {

@@ -1,4 +1,5 @@
 import { fieldsIn, HIDDEN } from './fields.js'
+import { scriptsIn } from './inline-scripts.js'
 import { undo } from './loading.js'
 import { changedAttributes, dropScripts, isContent } from './nodes.js'
 
@@ -8,6 +9,8 @@ import { changedAttributes, dropScripts, isContent } from './nodes.js'
  */
 export class Copy {
   readonly root: Element
+  /** The texts of the inline scripts that the server has sent, which `root` lacks. */
+  readonly scripts: readonly string[]
 
   readonly #twins = new WeakMap<Node, ChildNode>()
   readonly #copies = new WeakMap<Node, Node>()
@@ -34,6 +37,7 @@ export class Copy {
       changes.filter(({ target }) => target !== document),
       copyOf,
     )
+    this.scripts = scriptsIn(this.root)
     dropScripts(this.root)
   }
 

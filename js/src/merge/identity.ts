@@ -16,7 +16,7 @@ export const FLASH =
 
 const TARGET = /^(on|hx-|data-|x-|@|:|wire:|up-)|^(href|action|formaction|form)$/
 /** Stimulus observes its values. Headers and tickets differ in each response. */
-const NO_TARGET = /^(data-.+-value|(data-)?hx-headers|data-tidewire)$/
+const NO_TARGET = /^(data-.+-value|(data-)?hx-headers.*|data-tidewire)$/
 /** A hidden field with such a name says which record its form saves. */
 const KEY = /(id|pk|key|slug)\]?$/i
 
@@ -46,13 +46,15 @@ export function isRecord(element: Element): boolean {
 
 /** Returns the texts of the records in a version of a page, without what changes by itself. */
 export function recordsIn(element: Element): string[] {
-  if (element.matches('footer')) return []
+  if (element.matches('footer,noscript')) return []
   return isRecord(element) ? [lastingTextOf(element)] : childrenOf(element).flatMap(recordsIn)
 }
 
 function lastingTextOf(node: Node): string {
   if (!isElement(node)) return node instanceof Text ? textOf(node) : ''
-  return node.matches('time,footer,[data-tidewire-keep]') ? '' : [...node.childNodes].map(lastingTextOf).join()
+  return node.matches('time,footer,script,noscript,[data-tidewire-keep]')
+    ? ''
+    : [...node.childNodes].map(lastingTextOf).join('')
 }
 
 /** Reports whether an attribute is a part of its element's meaning, beside the name and the id. */

@@ -11,12 +11,15 @@ import { type Conflict, HeldForms } from './conflicts.js'
 import { Copy } from './copy.js'
 import { acceptValues, hostOf, watchEdits } from './edits.js'
 import { Heirs } from './identity.js'
+import { InlineScripts, scriptsIn } from './inline-scripts.js'
 import { dropScripts } from './nodes.js'
 import { type Applied, Patch } from './patch.js'
 import { fieldsWithInput, type Versions, Work } from './work.js'
 
 /** After a merge, the next one waits this many times as long as that one took. */
 const REST = 5
+/** A clock's text can be the same in two responses that are less than this apart. */
+const TICK_MS = 1000
 
 /** What a merge would do, and what the page would still lack. */
 export interface Plan {
@@ -24,7 +27,7 @@ export interface Plan {
   readonly isVisible: boolean
   /** Whether the page would lack a change that somebody else has made. */
   readonly isBehind: boolean
-  /** Whether a held field has a new text that only another response can tell from a clock's. */
+  /** Whether a field or script has a new text that only another response can tell from a clock's. */
   readonly isUnsure: boolean
   /** Whether nothing would be left to merge once the user's work has ended. */
   readonly isComplete: boolean
@@ -39,10 +42,13 @@ export class Merge {
   latest: Element
   /** The time, by `performance.now()`, before which no merge should begin. */
   readyAt = 0
+  /** A request that begins at this time or later shows which texts of the last response stay. */
+  confirmsAt = performance.now() + TICK_MS
 
   readonly #copy: Copy
   readonly #first: FirstResponse
   readonly #heldForms: HeldForms
+  readonly #scripts: InlineScripts
   readonly #filled = new Set<Element>()
   #hasLeftover = false
 
@@ -52,14 +58,21 @@ export class Merge {
     this.#copy = new Copy(live, changes)
     this.#first = new FirstResponse(origin)
     this.#heldForms = new HeldForms(this.#copy)
+    this.#scripts = new InlineScripts(this.#copy.scripts)
     this.latest = this.#copy.root
   }
 
   /** Takes a new response. It removes the scripts from that, and leaves the page as it is. */
-  receive(next: Element): void {
+  receive(next: Element, requestedAt: number): void {
+    const scripts = scriptsIn(next)
+    // A script may show the message of an answer.
+    const isEcho = this.#first.followed()
+    if (isEcho) this.#scripts.accept(scripts)
+    const confirms = requestedAt >= this.confirmsAt
+    this.#scripts.noteResponse(scripts, confirms)
     dropScripts(next)
-    this.#first.followed()
-    this.#heldForms.noteResponse(this.latest, next)
+    if (confirms) this.#heldForms.noteResponse(this.latest, next)
+    this.confirmsAt = performance.now() + TICK_MS
     this.latest = next
   }
 
@@ -92,8 +105,8 @@ export class Merge {
     this.#rest(startedAt)
     return {
       isVisible: patch.isVisible,
-      isBehind: this.#hasLeftover || patch.isPartial || changed.some(({ isBehind }) => isBehind),
-      isUnsure: changed.some(({ isUnsure }) => isUnsure),
+      isBehind: this.#hasLeftover || patch.isPartial || [...changed, this.#scripts].some(({ isBehind }) => isBehind),
+      isUnsure: [...changed, this.#scripts].some(({ isUnsure }) => isUnsure),
       isComplete: !patch.isPartial && !changed.length,
       conflicts: [...conflicts.values()],
       apply: () => {

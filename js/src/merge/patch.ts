@@ -6,8 +6,8 @@
 //
 // The copy too gets only the differences. In Chromium, each insertion into a document takes time
 // for each of its forms, so rebuilding a table with a form in each row would take quadratic time.
-import { FIELD, fieldsIn, HIDDEN, textOf } from './fields.js'
-import { childrenOf, isElement, isRow, isTarget } from './identity.js'
+import { defaultValue, FIELD, fieldsIn, HIDDEN, textOf } from './fields.js'
+import { childrenOf, isElement, isRow, isTarget, ROW } from './identity.js'
 import { type Arrangement, List } from './list.js'
 import {
   changedAttributes,
@@ -62,6 +62,7 @@ export class Patch {
     const isTied = next.querySelector(':is(table,tbody,tr)>form:empty') !== null
     if (work.isCertain && !isOtherRoot && !isTied) this.#update(copy.root, next)
     else this.#skip(contentOf(copy.root) !== contentOf(next))
+    this.#skip(this.#hasUndoneSwap())
   }
 
   /** Whether the page will still lack a change, apart from those in held or refused forms. */
@@ -85,6 +86,21 @@ export class Patch {
   /** Leaves something as it is. If it has changed, the page is then behind. */
   #skip(hasChanged = true): void {
     if (hasChanged) this.#skipped++
+  }
+
+  /**
+   * Reports whether a script has swapped a row after a write that somebody else has since undone.
+   * The server then sends what the copy has, and the page shows something else.
+   */
+  #hasUndoneSwap(): boolean {
+    const { copy, heirs } = this.#versions
+    const stateOf = (row: Element) => [textOf(row), ...fieldsIn(row).filter(isShown).map(defaultValue)].join()
+    const isShown = (field: Element) => !field.matches(HIDDEN)
+    return [...copy.root.querySelectorAll(`:is(${ROW})[id]`)].some((old) => {
+      const swapped = !copy.twinOf(old).isConnected && document.getElementById(old.id)
+      const next = swapped && !this.#work.isIn(swapped) && heirs.of(old)
+      return next && markupOf(old) === markupOf(next) && stateOf(swapped) !== stateOf(next)
+    })
   }
 
   #update(old: ChildNode, next: ChildNode): void {

@@ -6,7 +6,8 @@ import { writesEndAt } from './writes.js'
 
 /** While one of these is visible, the user is in a dialog or a menu. */
 const OPEN =
-  'dialog:modal,[aria-modal=true],[popover]:not([role=tooltip]),[aria-haspopup][aria-expanded=true],.dropdown-menu.show'
+  'dialog:modal,[aria-modal=true],[popover]:not([role=tooltip]),[aria-haspopup][aria-expanded=true],' +
+  ':is(.dropdown-menu,.popover).show'
 const CONTROL = 'a,button,input,select,textarea,label,summary,tr,li'
 /** A pointer that has moved within this time is on its way to something. */
 const AIM_MS = 1000
@@ -75,15 +76,19 @@ export class Hand {
   }
 
   /** Runs a merge. If that puts another record under the pointer, an immediate click is void. */
-  shield<T>(merge: () => T): T {
+  shield(merge: () => void): void {
     const pointer = this.#pointer
-    const before = pointer && aimAt(pointer)
-    const result = merge()
-    const after = before && aimAt(pointer)
+    const hovered = pointer && elementAt(pointer)
+    const before = hovered && aimAt(hovered)
+    merge()
+    // A browser sends no event to an element that has gone, so its tooltip would stay for good.
+    if (hovered && !hovered.isConnected) {
+      for (const type of ['mouseout', 'mouseleave']) hovered.dispatchEvent(new MouseEvent(type, { bubbles: true }))
+    }
+    const after = before && aimAt(elementAt(pointer))
     if (after && isOtherRecord(before, after)) {
       this.#trap = { x: pointer.clientX, y: pointer.clientY, until: performance.now() + REACTION_MS }
     }
-    return result
   }
 
   #follow(event: PointerEvent): void {
@@ -101,8 +106,10 @@ export class Hand {
   }
 }
 
-function aimAt({ clientX, clientY }: PointerEvent): Aim | undefined {
-  const control = document.elementFromPoint(clientX, clientY)?.closest(CONTROL)
+const elementAt = ({ clientX, clientY }: PointerEvent) => document.elementFromPoint(clientX, clientY)
+
+function aimAt(element: Element | null): Aim | undefined {
+  const control = element?.closest(CONTROL)
   if (!control) return undefined
   let around: Element | null = control
   while (around && !isRecord(around)) around = around.parentElement

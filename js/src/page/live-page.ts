@@ -9,7 +9,6 @@ import type { Refresher } from '../refetch/refresher.js'
 import type { Hand } from './hand.js'
 import type { Listeners } from './listeners.js'
 import { Screen } from './screen.js'
-import { writesEndAt } from './writes.js'
 
 /** The ticket of a page whose request has written, so that a refresh would repeat an action. */
 const PAUSED = 'paused'
@@ -107,7 +106,7 @@ export class LivePage implements Subject {
   }
 
   startAt(dueAt: number): number {
-    return Math.max(dueAt, writesEndAt(), this.merge.readyAt)
+    return Math.max(dueAt, this.#screen.readyAt)
   }
 
   refetch(reason: Reason): void {
@@ -153,7 +152,6 @@ export class LivePage implements Subject {
     } else if (this.#hasNewAssets(page)) {
       this.#finish('ended', { reason: 'deployed' })
     } else {
-      dropScripts(page.body)
       const records = reason === 'check' ? ([recordsIn(this.merge.latest), recordsIn(page.body)] as const) : undefined
       this.#follow(ticket, after, records)
       this.#screen.receive(page.body, startedAt, reason === 'ticket')

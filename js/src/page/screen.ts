@@ -70,6 +70,11 @@ export class Screen {
     return this.#wait !== undefined || this.#wantsConfirmation
   }
 
+  /** The time before which no refresh should begin. */
+  get readyAt(): number {
+    return Math.max(writesEndAt(), this.#merge.readyAt, this.#wantsConfirmation ? this.#merge.confirmsAt : 0)
+  }
+
   get offer(): Offer | undefined {
     const isOverdue = this.#wait?.hasNews && performance.now() >= this.#wait.since + PATIENCE_MS
     return this.#isBehind || isOverdue ? offerFor(this.conflicts) : undefined
@@ -77,7 +82,7 @@ export class Screen {
 
   /** Takes a response. `isUnprompted` says that only `fetchAgain` has asked for it. */
   receive(body: Element, requestedAt: number, isUnprompted: boolean): void {
-    this.#merge.receive(body)
+    this.#merge.receive(body, requestedAt)
     const later = isUnprompted ? 'confirmation' : 'further'
     this.#pending = { requestedAt, round: this.#wantsConfirmation ? later : 'first' }
     this.#wantsConfirmation = false

@@ -71,6 +71,7 @@ export class BladeRegions {
   /** Refreshes all regions with one request. */
   readonly refreshBlade = async (): Promise<Answer | undefined> => {
     const address = location.href
+    const requestedAt = performance.now()
     const response = await fetch(address, { headers: HEADERS })
     const page = new DOMParser().parseFromString(await response.text(), 'text/html')
     if (location.href !== address) return undefined
@@ -78,13 +79,13 @@ export class BladeRegions {
       this.#isLost = !reloadPage()
     } else if (response.ok) {
       this.#isLost = false
-      this.#receive(regionsOf(page))
+      this.#receive(regionsOf(page), requestedAt)
     }
     this.#update()
     return response
   }
 
-  #receive(fresh: Element[]): void {
+  #receive(fresh: Element[], requestedAt: number): void {
     for (const region of regionsOf(document)) {
       const shown = this.adopt(region)
       // Each fresh region is used once, so regions without an id are matched in order.
@@ -92,7 +93,7 @@ export class BladeRegions {
       const [version = null] = index < 0 ? [] : fresh.splice(index, 1)
       shown.pending = version
       if (!version) continue
-      shown.merge.receive(version)
+      shown.merge.receive(version, requestedAt)
       // A region that waits for the user's edits needs the new ticket too.
       region.setAttribute('data-tidewire', version.getAttribute('data-tidewire') ?? '')
     }
