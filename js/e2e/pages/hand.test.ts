@@ -180,6 +180,11 @@ inBrowsers((open) => {
       toggle: 'panel.togglePopover()',
     },
     {
+      name: "Bootstrap's popover",
+      render: (inner: string) => `<button class="open">Delete</button><div class="popover" hidden>${inner}</div>`,
+      toggle: `panel.hidden = !panel.classList.toggle('show')`,
+    },
+    {
       name: 'a menu',
       render: (inner: string) =>
         `<button class="open" aria-haspopup="menu" aria-expanded="false">More</button><div hidden>${inner}</div>`,

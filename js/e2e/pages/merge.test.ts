@@ -256,6 +256,13 @@ inBrowsers((openTab) => {
       '<div id="a1"><svg></svg></div><p>2</p>',
     ],
     [
+      'the heading of a card whose form cannot be replaced',
+      '<div><a href="/help"></a><h2>a</h2><form action="/a"><input></form></div>',
+      "$('input').after(document.createElement('i'))",
+      '<div><a href="/help"></a><h2>b</h2><form action="/b"><input></form></div>',
+      '<div><a href="/help"></a><h2>a</h2><form action="/a"><input><i></i></form></div>',
+    ],
+    [
       'any message that vanishes right after the load',
       '<div class="done"><p>Saved</p></div><div class="card">1</div>',
       '0',

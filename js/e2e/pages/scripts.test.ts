@@ -113,6 +113,35 @@ inBrowsers((open) => {
     await expectNotice(tab, 'unbound')
   })
 
+  describe.each(['htmx-2', 'htmx-4'])('with %s', (htmx) => {
+    it('a list is merged again once its inline form is cancelled', async () => {
+      const tab = await open()
+      let names = ['a']
+      const item = (name: string, path: string) =>
+        `<li id="task-${name}"><b>${name}</b><button hx-get="/${path}" hx-target="closest li" hx-swap="outerHTML">${path}</button></li>`
+      tab.app.get('/edit', (_, res) => void res.send(item('a', 'cancel')))
+      tab.app.get('/cancel', (_, res) => void res.send(item('a', 'edit')))
+      await visit(tab, () => `<ul>${each(names, (name) => item(name, 'edit'))}</ul>`, library(htmx))
+      for (const label of ['cancel', 'edit']) {
+        await click(tab, 'button')
+        await untilShown(tab, 'li:not(.htmx-added,.htmx-settling) button', [label])
+      }
+      names = ['a', 'b']
+      await tab.change()
+      expect(await tab.texts('b')).toEqual(names)
+      await expectNoNotice(tab)
+    })
+
+    it("a box that saves itself follows a colleague's change", async () => {
+      const tab = await open()
+      const box = () => `<input type="checkbox" hx-post="/toggle"${tab.refreshes ? ' checked' : ''}>`
+      await visit(tab, () => `<ul><li id="task-1">${box()}</ul>`, library(htmx))
+      await tab.change()
+      expect(await tab.values(':checked')).toEqual(['on'])
+      await expectNoNotice(tab)
+    })
+  })
+
   describe.each(['htmx-2', 'htmx-4'])('a search with %s', (htmx) => {
     it.each([
       ['results', 'b', ['b']],

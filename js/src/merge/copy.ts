@@ -55,9 +55,11 @@ export class Copy {
   takenFieldsIn(old: Element): Element[] {
     return fieldsIn(old).filter((field) => {
       const twin = this.twinOf(field)
+      if (twin.isEqualNode(field)) return false
       // Scripts also renew the values of tokens.
-      if (field.matches(HIDDEN)) return changedAttributes(field, twin).some((name) => name !== 'value')
-      return !twin.isEqualNode(field)
+      const isToken = (name: string) => name === 'value' && field.matches(HIDDEN)
+      const hasNewAttribute = changedAttributes(field, twin).some((name) => !isToken(name) && !isTrace(twin, name))
+      return hasNewAttribute || twin.innerHTML !== field.innerHTML
     })
   }
 
@@ -90,3 +92,7 @@ export class Copy {
     }
   }
 }
+
+/** Reports whether an attribute only shows that htmx has seen a field, or that a class has gone. */
+const isTrace = (field: Element, name: string): boolean =>
+  name === 'data-htmx-powered' || (['class', 'style'].includes(name) && field.getAttribute(name) === '')

@@ -1,15 +1,18 @@
 // Decides what may become of the children of one element, given what scripts have done to them.
 // Nothing here changes a node.
+import { FIELD } from './fields.js'
 import { childrenOf, isElement, isRecord, isRow, kindOf, type Pairs, ROW, StandIns } from './identity.js'
 import { isContent, markupOf, unmovedOf } from './nodes.js'
 import type { Versions, Work } from './work.js'
+
+const CONTROL = `form,button,${FIELD}`
 
 /**
  * How far a list may change:
  *
  * - `free`: it gets the new version's children.
  * - `in-place`: its children are updated, but it gains, loses and moves none.
- * - `frozen`: nothing in it changes.
+ * - `frozen`: nothing in the page changes, because that would put a control beside another record.
  */
 export type Freedom = 'free' | 'in-place' | 'frozen'
 
@@ -32,7 +35,7 @@ export class List {
   readonly pairs: Pairs
   /** The paired elements of the copy that have kept their order. */
   readonly unmoved: ReadonlySet<Node>
-  /** Whether a script has replaced all that the server had put into the element. */
+  /** Whether a script has put other content in place of all the server's. */
   readonly isRewritten: boolean
 
   readonly #versions: Versions
@@ -58,12 +61,14 @@ export class List {
     this.#paired = new Set(this.pairs.values())
     this.#gains = childrenOf(newParent).some((next) => !this.pairs.has(next))
     this.#strangers = [...copy.twinOf(oldParent).childNodes].filter((child) => !twins.has(child) && isContent(child))
-    this.isRewritten = this.#strangers.length > 0 && twins.size > 0 && [...twins].every((twin) => !twin.isConnected)
     this.#standIns = new StandIns(this.#strangers.filter(isElement))
     this.#unknown = new Set(this.#strangers)
     for (const one of this.#strangers.length ? [oldParent, newParent].flatMap(childrenOf) : []) {
       for (const standIn of this.#standIns.of(one)) this.#unknown.delete(standIn)
     }
+    const isSwappedByRecord = this.#strangers.length === twins.size && !this.#unknown.size
+    const hasLostAll = twins.size > 0 && [...twins].every((twin) => !twin.isConnected)
+    this.isRewritten = hasLostAll && this.#strangers.length > 0 && !isSwappedByRecord
   }
 
   /** Whether the new version has other children, or another order, apart from white space. */
@@ -75,9 +80,18 @@ export class List {
 
   freedom(work: Work): Freedom {
     const widgets = this.#replacedWidgets()
+    if (!widgets.length && !this.#isForeign(work)) return 'free'
     // A card that has left such a column for the next one would show twice.
     if (widgets.some((old) => old.querySelector(ROW))) return 'frozen'
-    return widgets.length || this.#isForeign(work) ? 'in-place' : 'free'
+    // The one card of a queue would get the next record's heading above the last one's buttons.
+    const acts = (old: Element) => old.matches(CONTROL) || old.querySelector(CONTROL) !== null
+    const isStranded = (old: Element) => !this.#paired.has(old) && !isRecord(old) && acts(old)
+    return this.#gains && childrenOf(this.oldParent).some(isStranded) ? 'frozen' : 'in-place'
+  }
+
+  /** Returns the child in the page that a script has swapped for the twin of a node. */
+  standInFor(old: Node): Element | undefined {
+    return isElement(old) ? this.#standIns.of(old).find(({ isConnected }) => isConnected) : undefined
   }
 
   arrange(): Arrangement {

@@ -10,7 +10,8 @@ import { FirstResponse, type Origin } from './answer.js'
 import { type Conflict, HeldForms } from './conflicts.js'
 import { Copy } from './copy.js'
 import { acceptValues, hostOf, watchEdits } from './edits.js'
-import { Heirs } from './identity.js'
+import { textOf } from './fields.js'
+import { Heirs, ROW } from './identity.js'
 import { InlineScripts, scriptsIn } from './inline-scripts.js'
 import { dropScripts } from './nodes.js'
 import { type Applied, Patch } from './patch.js'
@@ -27,7 +28,7 @@ export interface Plan {
   readonly isVisible: boolean
   /** Whether the page would lack a change that somebody else has made. */
   readonly isBehind: boolean
-  /** Whether a field or script has a new text that only another response can tell from a clock's. */
+  /** Whether there is a new text that only another response can tell from a clock's. */
   readonly isUnsure: boolean
   /** Whether nothing would be left to merge once the user's work has ended. */
   readonly isComplete: boolean
@@ -79,7 +80,12 @@ export class Merge {
   /** Leaves an element alone, because a script has filled it from another address. */
   leaveAlone(region: Element): void {
     for (const old of this.#filled) if (!old.isConnected) this.#filled.delete(old)
-    this.#filled.add(region)
+    // "Cancel" in an inline form brings back the record that the page's own address serves.
+    const served = [...this.#copy.root.querySelectorAll('[id]')].find(({ id }) => id === region.id)
+    const isRestored =
+      served && !region.querySelector(ROW) && textOf(region) !== '' && textOf(region) === textOf(served)
+    if (isRestored) this.#filled.delete(region)
+    else this.#filled.add(region)
   }
 
   /** Reports whether a reload could lose input. */
@@ -112,8 +118,10 @@ export class Merge {
       apply: () => {
         const applied = patch.apply()
         this.#hasLeftover ||= patch.hasLeftover
-        if (work.isCertain) first.merged()
-        if (work.isCertain) acceptValues(root, work.unsaved)
+        if (patch.isSafe) {
+          first.merged()
+          acceptValues(root, work.unsaved)
+        }
         this.#rest(startedAt)
         return applied
       },

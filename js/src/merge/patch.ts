@@ -43,6 +43,8 @@ export class Patch {
   readonly refused: Element[] = []
   /** Whether applying the patch has left something in the page that may be out of date. */
   hasLeftover = false
+  /** If this is false, the patch has no steps, and the whole page is only offered. */
+  isSafe: boolean
 
   readonly #versions: Versions
   readonly #work: Work
@@ -60,8 +62,13 @@ export class Patch {
     const isOtherRoot = changedAttributes(copy.root, next).some(isRewritten)
     // The parser ties the fields of `<tr><form>` to that form, and no copy does.
     const isTied = next.querySelector(':is(table,tbody,tr)>form:empty') !== null
-    if (work.isCertain && !isOtherRoot && !isTied) this.#update(copy.root, next)
-    else this.#skip(contentOf(copy.root) !== contentOf(next))
+    this.isSafe = work.isCertain && !isOtherRoot && !isTied
+    if (this.isSafe) this.#update(copy.root, next)
+    // The comparison may have found a reason of its own.
+    if (!this.isSafe) {
+      this.#steps.length = 0
+      this.#skip(contentOf(copy.root) !== contentOf(next))
+    }
     this.#skip(this.#hasUndoneSwap())
   }
 
@@ -119,7 +126,8 @@ export class Patch {
         old.nodeValue = next.nodeValue
       })
     } else if (regions.includes(live)) {
-      this.#skip(contentOf(old) !== contentOf(next) && textOf(live) !== textOf(next))
+      const hasSameText = textOf(live) !== '' && textOf(live) === textOf(next)
+      this.#skip(markupOf(old) !== markupOf(next) && !hasSameText)
     } else if (isRow(old) && heirs.hasSameShape(old) && !this.#work.isIn(live)) {
       this.#updateTokens(old, next)
     } else if (old.matches('audio,video,iframe')) {
@@ -199,6 +207,7 @@ export class Patch {
     const freedom = list.freedom(this.#work)
     if (freedom === 'free') this.#updateList(list)
     else this.#skip(list.differs)
+    if (freedom === 'frozen') this.isSafe = false
     if (freedom === 'in-place') for (const [next, old] of list.pairs) this.#update(old, next)
   }
 
@@ -230,8 +239,9 @@ export class Patch {
   }
 
   /** Gives a list the new version's children: the `kept` ones, and new ones for the others. */
-  #rearrange({ oldParent, newParent, unmoved }: List, { kept, obsolete, hasLeftover }: Arrangement): void {
+  #rearrange(list: List, { kept, obsolete, hasLeftover }: Arrangement): void {
     const { copy } = this.#versions
+    const { oldParent, newParent, unmoved } = list
     const live = copy.twinOf(oldParent)
     this.hasLeftover ||= hasLeftover
     this.#applied.before.set(live, childrenOf(live))
@@ -251,7 +261,7 @@ export class Patch {
       if (!old || hasMoved) place(oldParent, node, previousCopy)
       // A twin that a script has put elsewhere stays there.
       if (!old || (hasMoved && twin.parentNode === live)) place(live, twin, previous)
-      previous = childHolding(live, twin) ?? previous
+      previous = childHolding(live, twin) ?? list.standInFor(node) ?? previous
       previousCopy = node
     }
   }
