@@ -67,8 +67,8 @@ export class FirstResponse {
   }
 
   /** Forgets the unconfirmed fields whose values the server turns out to have. */
-  confirm(isStored: (field: Field) => boolean): void {
-    this.#unconfirmed = this.#unconfirmed?.filter((field) => !isStored(field))
+  confirm(root: Element, isStored: (field: Field) => boolean): void {
+    this.#unconfirmed = this.unconfirmedIn(root).filter((field) => !isStored(field))
   }
 
   /**

@@ -11,7 +11,7 @@
 // without any, and editors cancel theirs. So a form's values are noted when the user first turns to
 // it, and compared later. That also ignores what scripts have filled in at load.
 import { pageWide } from '../util/page.js'
-import { currentValue, defaultValue, FIELD, fieldsIn, formOf, optionsOf, TEXT, TICK, valuesOf } from './fields.js'
+import { currentValue, defaultValue, FIELD, fieldsIn, formOf, optionsOf, TEXT, valuesOf } from './fields.js'
 
 /** This attribute, on a field or around it, lets the page refresh while the user types there. */
 export const NO_PAUSE = 'data-tidewire-no-pause'
@@ -133,8 +133,8 @@ export function noteSaved(inputAsJson: () => string | undefined): void {
   for (const [field, edit] of edits) {
     const value = currentValue(field)
     const hasText = [value, value.trim()].some((text) => json.includes(JSON.stringify(text)))
-    // The input does not say for which box a value stands.
-    if (!hasText && !field.matches(TICK)) continue
+    // The input does not say for which box or list a value stands.
+    if (!hasText && field.matches(TEXT)) continue
     edit.isEntered = false
     edit.draft = undefined
   }

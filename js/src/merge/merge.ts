@@ -11,7 +11,7 @@ import { type Conflict, HeldForms } from './conflicts.js'
 import { Copy } from './copy.js'
 import { acceptValues, hostOf, watchEdits } from './edits.js'
 import { textOf } from './fields.js'
-import { Heirs, ROW } from './identity.js'
+import { childrenOf, Heirs, recordsIn } from './identity.js'
 import { InlineScripts, scriptsIn } from './inline-scripts.js'
 import { dropScripts } from './nodes.js'
 import { type Applied, Patch } from './patch.js'
@@ -80,12 +80,7 @@ export class Merge {
   /** Leaves an element alone, because a script has filled it from another address. */
   leaveAlone(region: Element): void {
     for (const old of this.#filled) if (!old.isConnected) this.#filled.delete(old)
-    // "Cancel" in an inline form brings back the record that the page's own address serves.
-    const served = [...this.#copy.root.querySelectorAll('[id]')].find(({ id }) => id === region.id)
-    const isRestored =
-      served && !region.querySelector(ROW) && textOf(region) !== '' && textOf(region) === textOf(served)
-    if (isRestored) this.#filled.delete(region)
-    else this.#filled.add(region)
+    if (!this.#isRestored(region)) this.#filled.add(region)
   }
 
   /** Reports whether a reload could lose input. */
@@ -126,6 +121,13 @@ export class Merge {
         return applied
       },
     }
+  }
+
+  /** Reports whether a script has only put back one of the page's records, as "Cancel" does. */
+  #isRestored(region: Element): boolean {
+    if (this.#copy.of(region) || childrenOf(region).flatMap(recordsIn).length) return false
+    const served = [...this.#copy.root.querySelectorAll('[id]')].find(({ id }) => id === region.id)
+    return textOf(region) !== '' && textOf(region) === textOf(served)
   }
 
   #versions(): Versions {

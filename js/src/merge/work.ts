@@ -42,6 +42,8 @@ export class Work {
   readonly #root: Element
   /** The elements of the page that must not be removed, whether they are held or not. */
   readonly #protected: Element[]
+  /** The fields that name their form by an attribute, for each such form. */
+  readonly #attached = groupBy(document.querySelectorAll<Field>(`:is(${FIELD})[form]`), formOf)
   #storedEntries: Set<string> | undefined
 
   constructor(versions: Versions) {
@@ -49,8 +51,7 @@ export class Work {
     this.#versions = versions
     this.#root = copy.twinOf(copy.root)
     this.#protected = [...regions]
-    first.unconfirmedIn(this.#root)
-    first.confirm((field) => this.#isStored(field, uneditedValue(field)))
+    first.confirm(this.#root, (field) => this.#isStored(field, uneditedValue(field)))
 
     const editors = this.#root.querySelectorAll(`form :is(${EDITOR})`)
     const fields = [...fieldsWithInput(versions), ...editors, ...focusedFields()]
@@ -73,7 +74,7 @@ export class Work {
     const { copy, heirs, first } = this.#versions
     const units = this.#unitsOf(fields.map(hostOf))
     if (units.every((unit) => this.#isSaved(unit, fields))) {
-      first.confirm((field) => units.some((unit) => unit.contains(field)))
+      first.confirm(this.#root, (field) => units.some((unit) => unit.contains(field)))
       return
     }
     for (const field of fields) this.unsaved.add(field)
@@ -100,15 +101,16 @@ export class Work {
   #unitsOf(fields: readonly Element[]): Element[] {
     const scope = scopeOf(fields[0] as Element)
     // Of the boxes that lie outside a form, it sends only the ticked ones.
-    const isSent = (one: Field) => one.form === scope && (!one.matches(TICK) || one.checked || fields.includes(one))
-    const outside = [...document.querySelectorAll<Field>(`:is(${FIELD})[form]`)].filter(isSent)
-    const units = [scope, ...outside.filter((one) => !scope.contains(one)).map(recordAround)]
+    const isSent = (one: Field) => !one.matches(TICK) || one.checked || fields.includes(one)
+    const outside = this.#attached.get(scope)?.filter((one) => !scope.contains(one) && isSent(one)) ?? []
+    const units = [scope, ...outside.map(recordAround)]
     return units.flatMap((unit) => {
       // A region of Blade may lie inside a form.
       if (unit.contains(this.#root)) return fieldsIn(this.#root).length ? [this.#root] : []
       // A form that a script has opened in a row belongs to that row's record.
-      const whole = this.#versions.copy.of(unit) ? unit : (unit.closest(ROW) ?? unit)
-      return [whole, unit].filter((one) => this.#root.contains(one)).slice(0, 1)
+      const row = this.#versions.copy.of(unit) ? null : unit.closest(ROW)
+      if (row && this.#root.contains(row)) return [row]
+      return this.#root.contains(unit) ? [unit] : []
     })
   }
 
