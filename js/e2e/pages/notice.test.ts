@@ -285,15 +285,18 @@ inBrowsers((open, browser) => {
       ['the age of a row', (n) => `<ul><li>Rope <time>${n} minutes ago</time></ul>`, 'live', 2],
       ['a row', (n) => `<ul><li>Rope ${n}</ul>`, 'polled', 10],
       ['a card', (n) => `<div class=card><a href=/1>Rope ${n}</a></div><div class=card></div>`, 'polled', 10],
-    ])('a page in which %s changes is checked after 4 minutes, and is then %s', async (_, body, state, least) => {
-      const tab = await open()
-      tab.serve('/', () => body(tab.refreshes))
-      await tab.goto()
-      await tab.pass(4 * MINUTE)
-      expect(tab.refreshes).toBe(0)
-      await tab.pass(6 * MINUTE)
-      expect([await tab.state(), Math.min(tab.refreshes, 10)]).toEqual([state, least])
-    })
+    ])(
+      'a page in which %s changes is checked after 4 minutes, and polled only for a record',
+      async (_, body, state, least) => {
+        const tab = await open()
+        tab.serve('/', () => body(tab.refreshes))
+        await tab.goto()
+        await tab.pass(4 * MINUTE)
+        expect(tab.refreshes).toBe(0)
+        await tab.pass(6 * MINUTE)
+        expect([await tab.state(), Math.min(tab.refreshes, 10)]).toEqual([state, least])
+      },
+    )
   })
 
   it('after a slow merge, the next one waits five times as long', async () => {
