@@ -31,6 +31,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidewire/tidewire/auth"
 	"github.com/tidewire/tidewire/internal/db/feed"
@@ -118,6 +119,11 @@ type Stats struct {
 	Tickets, Signals, WideSignals, Lookups, LookupFailures int64
 	// Subscriptions wait for a signal, and Delayed of them only for their turn.
 	Subscriptions, Delayed int64
+	// Share is the number of the backend's workers that refetches may keep busy. It is zero under a
+	// fixed limit.
+	Share float64
+	// Period is the time over which pages spread their polls and checks.
+	Period time.Duration
 	// WholeTables and TimedSources count the findings of those kinds.
 	WholeTables, TimedSources int
 }

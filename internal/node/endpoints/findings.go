@@ -20,6 +20,7 @@ const (
 	codeWhole   = "ENDPOINT_TABLE_WHOLE"
 	codeTimed   = "ENDPOINT_TIMED"
 	codeOldRows = "ENDPOINT_OLD_ROWS"
+	codeWaits   = "ENDPOINT_WAITS"
 )
 
 func wholeFinding(table row.Name) finding.Finding {
@@ -96,6 +97,16 @@ func oldRowsFinding(table row.Name, fix string) finding.Finding {
 	return finding.Warn(codeOldRows, table.String(),
 		fmt.Sprintf("The feed lacks old rows of %s, so its updates and deletes cause unrelated refetches.", table),
 		fix)
+}
+
+// longWait is the wait for a turn beyond which a route gets a finding.
+const longWait = 10 * time.Second
+
+func waitsFinding(route string) finding.Finding {
+	const format = "Viewers of %s have waited over %.0f seconds for a change, " +
+		"because the backend cannot refetch it for all of them sooner."
+	return finding.Warn(codeWaits, route, fmt.Sprintf(format, route, longWait.Seconds()),
+		"Use a declared query, which is read once for all viewers, or make the route faster.")
 }
 
 // notes has the findings of the last [fullLife], since a ticket may last that long.

@@ -19,6 +19,10 @@ type Route struct {
 	Name    string `json:"name"`
 	Tickets int64  `json:"tickets"`
 	Signals int64  `json:"signals"`
+	// CostMs is the mean time of its recent requests. WaitMs is the mean time that its recent
+	// signals have waited for their turn.
+	CostMs float64 `json:"costMs"`
+	WaitMs float64 `json:"waitMs"`
 	// Reads says how the ticket of the time ReadAt is followed. That is the latest one whose tables
 	// were all described.
 	Reads  []Read    `json:"reads"`
@@ -27,11 +31,13 @@ type Route struct {
 	used time.Time
 }
 
-// Add merges what another node knows of the route.
+// Add merges what another node knows of the route. It keeps the longer of each two times.
 func (r *Route) Add(other Route) {
 	r.Name = cmp.Or(r.Name, other.Name)
 	r.Tickets += other.Tickets
 	r.Signals += other.Signals
+	r.CostMs = max(r.CostMs, other.CostMs)
+	r.WaitMs = max(r.WaitMs, other.WaitMs)
 	if other.ReadAt.After(r.ReadAt) {
 		r.Reads, r.ReadAt = other.Reads, other.ReadAt
 	}
