@@ -325,6 +325,10 @@ paths:
           in: header
           schema: {type: string}
           description: Says that the response is an HTML page. Its ticket is `paused` if a refresh would repeat a write.
+        - name: Tidewire-Took-Ms
+          in: header
+          schema: {type: number, minimum: 0}
+          description: The milliseconds that the endpoint's request has taken so far, such as 2.4, without the timeout that `age_ms` includes.
         - name: Tidewire-Database
           in: header
           schema: {type: string}

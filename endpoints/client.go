@@ -79,8 +79,9 @@ func (c *client) ticket(run recorded, route string, isPage bool) string {
 }
 
 func (c *client) register(run recorded, route string, isPage bool) (string, error) {
+	now := time.Now()
 	// The server subtracts the age from its own clock, which it reads before this deadline.
-	deadline := time.Now().Add(c.opts.Timeout)
+	deadline := now.Add(c.opts.Timeout)
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	defer cancel()
 	ageMs := deadline.Sub(run.began).Milliseconds() + 1
@@ -92,6 +93,7 @@ func (c *client) register(run recorded, route string, isPage bool) (string, erro
 	r.Header.Set("Authorization", "Bearer "+c.opts.Key)
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("Tidewire-Route", url.PathEscape(route[:min(len(route), maxRouteBytes)]))
+	r.Header.Set("Tidewire-Took-Ms", fmt.Sprintf("%.1f", now.Sub(run.began).Seconds()*1000))
 	if isPage {
 		r.Header.Set("Tidewire-Page", "1")
 	}

@@ -45,8 +45,10 @@ class Tickets
         if ($isPage) {
             $headers[] = 'Tidewire-Page: 1';
         }
+        $now = hrtime(true);
+        $headers[] = sprintf('Tidewire-Took-Ms: %.1F', $trace->tookMs($now)); // %F ignores the locale.
         // Tidewire subtracts the age from its own clock, so a later response could miss a change.
-        $deadline = hrtime(true) + self::TIMEOUT_MS * 1e6;
+        $deadline = $now + self::TIMEOUT_MS * 1e6;
         $ticket = Tidewire::post('tickets', $trace->toJson($deadline), self::TIMEOUT_MS / 1000, $headers)['ticket'] ?? '';
         if (hrtime(true) > $deadline) {
             throw new \RuntimeException('Tidewire has taken over '.self::TIMEOUT_MS.' ms');

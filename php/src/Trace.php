@@ -13,6 +13,8 @@ class Trace
     private const UNKNOWN = '{"sql":""}'; // Tidewire cannot parse it, so the ticket expires soon.
     private const UNKNOWN_WRITE = '{"sql":"CALL"}'; // It also pauses a page.
     private const WRITE = '~^(\s|/\*[^*]*\*/)*(insert|update|delete|replace|merge|call)\b~i';
+    // These servers start Laravel for each request. Octane does not, and its $_SERVER may be the worker's.
+    private const STARTING_SERVERS = ['fpm-fcgi', 'cgi-fcgi', 'apache2handler', 'litespeed', 'cli-server'];
 
     public string $placeholder;
     public bool $hasWrite = false; // Whether any statement is plainly a write.
@@ -20,6 +22,7 @@ class Trace
     public array $afterwards = []; // The keys are the ids of users, so that each is checked once.
     public ?string $database = null; // It is set only on MySQL.
     private int $began;
+    private float $startUpMs = 0; // How long the request had run before it reached the middleware.
     private int $bytes = 0;
     private array $storePatterns = []; // The keys are the table prefixes of connections.
     private array $statements = []; // The keys are the JSON of each statement.
@@ -29,6 +32,9 @@ class Trace
     {
         $this->placeholder = 'tidewire'.bin2hex(random_bytes(16));
         $this->began = hrtime(true);
+        if (in_array(PHP_SAPI, self::STARTING_SERVERS, true) && isset($_SERVER['REQUEST_TIME_FLOAT'])) {
+            $this->startUpMs = max(0, microtime(true) - $_SERVER['REQUEST_TIME_FLOAT']) * 1000;
+        }
     }
 
     public static function current(): ?self
@@ -63,6 +69,12 @@ class Trace
     public function hasStatements(): bool
     {
         return $this->statements !== [];
+    }
+
+    /** Returns the milliseconds that the request has taken at a time of hrtime, with Laravel's start-up. */
+    public function tookMs(float $time): float
+    {
+        return $this->startUpMs + ($time - $this->began) / 1e6;
     }
 
     /** Returns the body of a request for a ticket, with the age at a time of hrtime. */

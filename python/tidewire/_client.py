@@ -67,8 +67,10 @@ class Client:
         if recording.mysql_database:
             headers["Tidewire-Database"] = quote(recording.mysql_database)
         statements = ",".join(recording.statements)
+        now = time.monotonic()
+        headers["Tidewire-Took-Ms"] = f"{(now - recording.began) * 1000:.1f}"
         # Tidewire subtracts the age from its own clock, so a later answer could miss a change.
-        deadline = time.monotonic() + TIMEOUT_SECONDS
+        deadline = now + TIMEOUT_SECONDS
         age_ms = math.ceil((deadline - recording.began) * 1000)
         body = f'{{"age_ms":{age_ms},"statements":[{statements}]}}'.encode()
         try:

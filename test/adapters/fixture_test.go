@@ -44,6 +44,8 @@ type fixture struct {
 	// lacksMariaDB declares that the driver is built on MySQL 9's library, which has no
 	// mysql_native_password and so cannot sign in to MariaDB.
 	lacksMariaDB bool
+	// countsStartUp declares that the time of a request includes the start-up of the framework.
+	countsStartUp bool
 	// sessionCookie names the session's cookie. Empty declares that the framework has no sessions.
 	sessionCookie string
 	// savesForJSON declares that only a page's refresh leaves the session alone.

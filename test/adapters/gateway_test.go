@@ -32,6 +32,7 @@ type statement struct {
 // registration is an adapter's request for a ticket, with Tidewire's answer.
 type registration struct {
 	header       http.Header
+	AgeMs        float64 `json:"age_ms"`
 	Statements   []statement
 	Ticket       string
 	Whole, Timed []string

@@ -28,6 +28,7 @@ var laravel = fixture{
 	},
 	schema: `CREATE TABLE sessions (id varchar(100) PRIMARY KEY, user_id integer, ip_address varchar(45),
 		user_agent text, payload text NOT NULL, last_activity integer NOT NULL)`,
+	countsStartUp: true,
 	sessionCookie: "laravel_session",
 	ageSessions:   "UPDATE sessions SET last_activity = last_activity - 600",
 	sessionTimes:  "SELECT last_activity FROM sessions",

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
 )
@@ -24,6 +25,7 @@ var ticketChecks = []check{
 	{"middleware", signalsForAMiddleware},
 	{"concurrent", keepsRequestsApart},
 	{"headers", marksJSON},
+	{"took", reportsItsTime},
 	{"statuses", givesNoTicketToErrors},
 	{"stream", passesAStream},
 	{"size", timesALargeRequest},
@@ -117,6 +119,31 @@ func marksJSON(t *testing.T, s *site) {
 	equal(t, "CDN-Cache-Control without the header", plain.Header.Get("CDN-Cache-Control"), "max-age=60")
 
 	equal(t, "the ticket without a statement", s.get(t, "/plain", live).ticket(), "")
+}
+
+var oneDecimal = regexp.MustCompile(`^\d+(\.\d)?$`)
+
+// The header and age_ms come from one reading of the clock, so they agree on any machine.
+func reportsItsTime(t *testing.T, s *site) {
+	const timeoutMs, roundingMs = 250, 1.1
+	began := time.Now()
+	sent := s.gateway.registrationOf(t, s.get(t, "/many?v=100&pad=1", live))
+	elapsedMs := time.Since(began).Seconds() * 1000
+
+	header := sent.header.Get("Tidewire-Took-Ms")
+	if !oneDecimal.MatchString(header) {
+		t.Fatalf("Tidewire-Took-Ms = %q, want a number with at most one decimal", header)
+	}
+	tookMs, err := strconv.ParseFloat(header, 64)
+	must(t, err)
+	recordedMs := sent.AgeMs - timeoutMs
+	least, most := recordedMs-roundingMs, recordedMs+roundingMs
+	if s.countsStartUp {
+		least, most = recordedMs, elapsedMs
+	}
+	if tookMs < least || tookMs > most {
+		t.Errorf("Tidewire-Took-Ms = %v with age_ms %v, want %.1f to %.1f", tookMs, sent.AgeMs, least, most)
+	}
 }
 
 // lists reports whether a header has an element.

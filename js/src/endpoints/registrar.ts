@@ -108,11 +108,13 @@ export class Registrar {
     post: Poster,
   ): Promise<string> {
     const { timeoutMs } = this.#server
+    const now = performance.now()
     // The server subtracts the age from its own clock, which it reads at most a timeout from now.
-    const deadline = performance.now() + timeoutMs
+    const deadline = now + timeoutMs
     const body = `{"age_ms":${Math.ceil(deadline - beganAt)},"statements":[${statements.join(',')}]}`
     const headers = {
       'tidewire-route': encodeURIComponent(route.slice(0, MAX_ROUTE)),
+      'tidewire-took-ms': (now - beganAt).toFixed(1),
       ...(isPage && { 'tidewire-page': '1' }),
       ...(databases.length > 0 && { 'tidewire-database': databases.map(encodeURIComponent).join() }),
     }

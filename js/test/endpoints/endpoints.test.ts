@@ -62,7 +62,7 @@ describe('a registration', () => {
     expect(posts.map((post) => sqlOf(post)?.join()).sort()).toEqual(['select 1', 'select 2', 'select 3'])
   })
 
-  it('has the key, each statement once, and the age with the timeout', async () => {
+  it('has the key, each statement once, the age with the timeout, and the time without it', async () => {
     live.record('outside')
     const result = await live.track(async () => {
       for (const id of [1, 2, 1]) live.record('select $1', [id])
@@ -71,7 +71,7 @@ describe('a registration', () => {
     })
     expect(result).toEqual({ value: 'rows', ticket: 'ticket' })
     const statements = [1, 2].map((id) => ({ sql: 'select $1', params: [id] }))
-    const init = { headers: { authorization: 'Bearer key' }, cache: 'no-store' }
+    const init = { headers: { authorization: 'Bearer key', 'tidewire-took-ms': '40.0' }, cache: 'no-store' }
     expect(posts).toMatchObject([{ url: `${url}/v1/tickets`, init, age_ms: 60_040, statements }])
   })
 

@@ -34,8 +34,9 @@ module Tidewire
       return NO_TICKET if Tidewire.now < @paused_until
       raise 'TIDEWIRE_KEY is not set' if @key.blank?
 
-      deadline = Tidewire.now + TIMEOUT_SECONDS
-      request = Net::HTTP::Post.new("#{@url.path}/v1/tickets", ticket_headers(route, page))
+      now = Tidewire.now
+      deadline = now + TIMEOUT_SECONDS
+      request = Net::HTTP::Post.new("#{@url.path}/v1/tickets", ticket_headers(route, page, recording.took_ms(now)))
       request.body = recording.body(deadline)
       ticket = JSON.parse(exchange(request, deadline).body)['ticket']
       raise 'the response has no ticket' unless ticket&.match?(/\A[\w-]+\z/)
@@ -69,13 +70,14 @@ module Tidewire
 
     private
 
-    def ticket_headers(route, page)
+    def ticket_headers(route, page, took_ms)
       primary = Recording.primary
       database = primary[:database] if primary[:adapter].to_s.match?(/mysql|trilogy/)
       {
         'Authorization' => "Bearer #{@key}",
         'Content-Type' => 'application/json',
         'Tidewire-Route' => ERB::Util.url_encode(route[0, MAX_ROUTE]),
+        'Tidewire-Took-Ms' => format('%.1f', took_ms),
         'Tidewire-Page' => ('1' if page),
         'Tidewire-Database' => database && ERB::Util.url_encode(database)
       }.compact

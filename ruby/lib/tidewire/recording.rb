@@ -77,6 +77,9 @@ module Tidewire
       @statements << UNKNOWN
     end
 
+    # Returns the milliseconds from the start of the request until a time of Tidewire.now.
+    def took_ms(time) = (time - @began_at) * 1000
+
     # Returns the body of the request for a ticket, which the server reads before the deadline.
     def body(deadline)
       %({"age_ms":#{((deadline - @began_at) * 1000).ceil},"statements":[#{@statements.to_a.join(',')}]})
