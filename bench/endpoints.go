@@ -96,24 +96,28 @@ func (e *endpointTrial) urlOf(v kanbanViewer) string {
 	return fmt.Sprintf("http://%s/board?workspace=w%d&user=%d", e.backend.addr, v.tenant, v.user)
 }
 
-// buildEndpoints installs what the scripts import, and builds the package tidewire.
+// buildEndpoints installs what the scripts import, and bundles the package tidewire.
 func buildEndpoints(ctx context.Context) error {
 	install := exec.CommandContext(ctx, "make", "-C", "..",
 		"js/node_modules/.installed", "bench/endpoints/node_modules/.installed")
 	if err := runQuietly(install); err != nil {
 		return err
 	}
-	return runQuietly(exec.CommandContext(ctx, "npm", "--prefix", "../js", "run", "build"))
+	return runQuietly(exec.CommandContext(ctx, "npm", "--prefix", "../js", "run", "build:bundle"))
 }
 
-// startScript runs a script of the folder endpoints, and waits until it serves a path. Beside the
-// binary of -baseline, it imports the package that has been built in the checkout of -before.
-func (t *trial) startScript(ctx context.Context, name, path string, settings record) (*syncServer, error) {
-	checkout := ".."
+// checkout returns the folder with the packages that belong to the trial's binary. For the binary
+// of -baseline, that is the checkout of -before, whose npm package has been built.
+func (t *trial) checkout() string {
 	if t.name == "baseline" && *other != "" {
-		checkout = *other
+		return *other
 	}
-	dist, err := filepath.Abs(filepath.Join(checkout, "js", "dist"))
+	return ".."
+}
+
+// startScript runs a script of the folder endpoints, and waits until it serves a path.
+func (t *trial) startScript(ctx context.Context, name, path string, settings record) (*syncServer, error) {
+	dist, err := filepath.Abs(filepath.Join(t.checkout(), "js", "dist"))
 	if err != nil {
 		return nil, err
 	}
@@ -140,8 +144,8 @@ func (t *trial) startScript(ctx context.Context, name, path string, settings rec
 
 // awaitTickets waits until the server has had so many waiting tickets, and has sent no signal, for
 // two seconds.
-func (t *trial) awaitTickets(ctx context.Context, count int) error {
-	metric := func(name string) float64 { return t.server.metric("tidewire_endpoint_" + name) }
+func (s *syncServer) awaitTickets(ctx context.Context, count int) error {
+	metric := func(name string) float64 { return s.metric("tidewire_endpoint_" + name) }
 	return until(ctx, fmt.Sprint(count, " waiting tickets"), patience, func() bool {
 		signals := metric("signals_total")
 		time.Sleep(2 * time.Second)

@@ -96,7 +96,7 @@ func (e *endpointTrial) openScreens(
 	if err != nil || interval > 0 {
 		return script, err
 	}
-	if err := e.awaitTickets(ctx, len(viewers)); err != nil {
+	if err := e.server.awaitTickets(ctx, len(viewers)); err != nil {
 		script.stop()
 		return nil, err
 	}

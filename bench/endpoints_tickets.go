@@ -119,7 +119,7 @@ func (e *endpointTrial) heapPerTicket(ctx context.Context, tickets []string) (in
 		pages = append(pages, p)
 	}
 	heapWith := func(count int) (int, error) {
-		err := e.awaitTickets(ctx, count)
+		err := e.server.awaitTickets(ctx, count)
 		e.server.liveHeap() // Pools are emptied only by a second collection.
 		return e.server.liveHeap(), err
 	}

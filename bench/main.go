@@ -38,10 +38,11 @@
 // postgres,mysql. Mix and kinds run beside Zero with -zero. The first eight fail unless every
 // client ends with the rows that the database has. -baseline adds an older binary to the run.
 //
-// Live endpoints have a kanban board, and two scenarios.
+// Live endpoints have a kanban board, and three scenarios.
 //
 //	endpoints  pages beside polling, with a Node backend; it also needs make and npm
 //	kanban     the server's signals, in the parts of -kanban; also with -database
+//	pacing     a person's page loads beside live tabs, in the parts of -pacing and the rows of -tabs
 //
 // A team chat has five queries on each client, and a rule on every table. Its scenarios check the
 // clients' rows too.
@@ -185,6 +186,7 @@ func run(ctx context.Context) error {
 		{"policy", evaluatedPolicy},
 		{"endpoints", liveEndpoints},
 		{"kanban", kanban},
+		{"pacing", pacing},
 	} {
 		if !slices.Contains(strings.Split(*only, ","), s.name) {
 			continue

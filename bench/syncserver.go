@@ -18,6 +18,8 @@ type syncServer struct {
 	stop     func()
 	// terminate sends SIGTERM and waits for the end. Only Tidewire has it.
 	terminate func() error
+	// startAgain starts a successor at the address of an ended server. Only Tidewire has it.
+	startAgain func() (*syncServer, error)
 }
 
 // protocol is what a client must know about a server.

@@ -102,7 +102,12 @@ func startTidewire(ctx context.Context, b binary, databaseURL, config string) (*
 	if err != nil {
 		return nil, err
 	}
+	return startTidewireAt(ctx, b, databaseURL, config, addr)
+}
+
+func startTidewireAt(ctx context.Context, b binary, databaseURL, config, addr string) (_ *syncServer, err error) {
 	s := &syncServer{protocol: tidewireProtocol{}, addr: addr}
+	s.startAgain = func() (*syncServer, error) { return startTidewireAt(ctx, b, databaseURL, config, addr) }
 	if b.profiled {
 		s.profiler, err = freeAddr()
 		if err != nil {

@@ -33,6 +33,7 @@ type setup struct {
 	zeroSettings   []string    // environment variables, for a scenario that Zero's defaults do not suit
 	distant        bool        // whether the server reaches the database through a proxy that delays
 	advised        bool        // whether the statements that the binary's doctor advises run first
+	binaries       []binary    // that take part; nil means all
 }
 
 // eachTrial calls run with each server in turn.
@@ -63,7 +64,10 @@ func eachTrial(ctx context.Context, db store, s setup, run func(*trial) error) e
 		}
 		return nil
 	}
-	for _, b := range binaries() {
+	if s.binaries == nil {
+		s.binaries = binaries()
+	}
+	for _, b := range s.binaries {
 		config := s.config
 		if b.path == *baseline {
 			config = cmp.Or(s.baselineConfig, config)
