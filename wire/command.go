@@ -77,6 +77,10 @@ type Command struct {
 	// is the last [Reply.ChangedAt] that the client had received when it called the endpoint.
 	Ticket string `json:"ticket"`
 	After  string `json:"after"`
+	// HeldMs is for how long the client has delayed that call after its signal.
+	HeldMs uint32 `json:"heldMs"`
+	// Hidden says that the ticket's page is out of sight, so that a signal causes no request now.
+	Hidden bool `json:"hidden"`
 }
 
 // Since says which messages a subscriber of a channel with history wants first: the newest ones if

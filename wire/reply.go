@@ -27,6 +27,7 @@ const (
 	TypeRefused         = "refused"
 	TypeGranted         = "granted" // see [Command.Standby]
 	TypeChanged         = "changed" // ends the subscription of a [Command.Ticket]
+	TypeQueued          = "queued"  // says that it waits for its turn: see [Reply.For]
 	TypeReconnect       = "reconnect"
 	TypeUpdateAvailable = "update-available"
 )
@@ -79,6 +80,8 @@ type Welcome struct {
 	Lookup bool `json:"lookup,omitempty"`
 	// Tickets says that the server honours [Command.Ticket].
 	Tickets bool `json:"tickets,omitempty"`
+	// SpreadMs is the time over which clients with tickets must spread their unsignalled requests.
+	SpreadMs int64 `json:"spreadMs,omitempty"`
 	// Cookies says that the server identifies clients without a token by their cookies.
 	Cookies bool `json:"cookies,omitempty"`
 	// Claims is a fingerprint of all claims, if Cookies is set. Tabs share a connection only while
@@ -147,6 +150,8 @@ type Reply struct {
 	// ChangedAt identifies the moment of a [TypeChanged]. Only its node can read it. A development
 	// server also sets Cause, to a table or to "timer".
 	ChangedAt string `json:"at,omitempty"`
+	// For is the sid of a [TypeQueued]. Any message with the SID of a ticket ends its subscription.
+	For string `json:"for,omitempty"`
 }
 
 // Versions is a range of the versions of a live query. Without an epoch, it covers them all.

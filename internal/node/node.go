@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -268,8 +269,16 @@ func (n *Node) initSessions(table dialect.Table, sources []source.Source) {
 		Writes:      n.writes,
 		Standby:     o.Database != nil,
 		Streams:     true,
-		Tickets:     n.endpoints != nil,
+		Spread:      n.ticketSpread(),
 	})
+}
+
+// ticketSpread returns [session.Config.Spread].
+func (n *Node) ticketSpread() func() time.Duration {
+	if n.endpoints == nil {
+		return nil
+	}
+	return n.endpoints.Spread
 }
 
 func (n *Node) initWrites() {

@@ -16,11 +16,13 @@ func (m *matcher) admit(ctx context.Context, arrived []*subscription) {
 	// behind has the paths whose hits begin too late, with the stamp from which they are needed.
 	behind := map[*path]instant{}
 	for _, sub := range arrived {
+		m.pacer.noteArrival(sub)
+		// An old ticket is filed too, so that a change of its rows lets it pass the other old ones.
+		m.file(sub, now)
 		if sub.expires <= now || sub.since <= m.ring.floor {
 			m.move(sub, dueWide)
 			continue
 		}
-		m.file(sub, now)
 		for i := range sub.postings {
 			p := sub.postings[i].path
 			if sub.since < p.tracedFrom {

@@ -18,11 +18,11 @@ type namedClient struct {
 
 func TestSignalsArePacedAndShared(t *testing.T) {
 	t.Parallel()
-	p := pacer{limit: 8}
+	p := newPacer(8)
 	queue := func(name string, due state, count int) {
 		client := &namedClient{name: name}
 		for range count {
-			p.queueOf(due).add(&subscription{client: client, state: due})
+			p.add(&subscription{client: client, state: due}, 0)
 		}
 	}
 	queue("a", dueByKey, 100)
@@ -40,8 +40,8 @@ func TestSignalsArePacedAndShared(t *testing.T) {
 	} {
 		now = now.add(c.after)
 		got := ""
-		for sub := p.next(now); sub != nil; sub = p.next(now) {
-			p.queueOf(sub.state).remove(sub)
+		for sub := range p.ready(now) {
+			p.remove(sub)
 			got += sub.client.(*namedClient).name
 		}
 		if got != c.want {

@@ -15,6 +15,10 @@ type instant int64
 
 func (i instant) add(d time.Duration) instant { return i + instant(d.Microseconds()) }
 
+func (i instant) since(earlier instant) time.Duration {
+	return time.Duration(i-earlier) * time.Microsecond
+}
+
 // clock begins at the Unix time, but is not adjusted with the machine's clock.
 type clock struct {
 	process uint32 // tells it from the clocks of other processes

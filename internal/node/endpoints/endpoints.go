@@ -21,14 +21,15 @@
 //
 // # Overload
 //
-// Signals are paced, so overload delays screens and never floods the backend. Changes beyond the
-// bounds of memory count as one change of their whole table.
+// Signals are paced by the backend's spare time, so overload delays screens: see [pacer]. Changes
+// beyond the bounds of memory count as one change of their whole table.
 package endpoints
 
 import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,7 +51,7 @@ type Config struct {
 	Backend  auth.Verifier
 	Problems *rest.Problems
 	Logger   *slog.Logger
-	// SignalsPerSecond is a fixed limit. Zero lets the rate follow the number of subscriptions.
+	// SignalsPerSecond is a fixed limit. Zero lets the rate follow the backend's spare time.
 	SignalsPerSecond int
 	// WaitingBytes bounds the memory of all subscriptions.
 	WaitingBytes int
@@ -111,6 +112,14 @@ func (s *Service) noteUse() { s.use.Do(func() { close(s.used) }) }
 type counts struct {
 	tickets, signals, wideSignals, lookups, lookupFailures atomic.Int64
 	subscriptions, delayed, waitingBytes                   atomic.Int64
+	spread                                                 atomic.Int64  // a [time.Duration]
+	share                                                  atomic.Uint64 // the bits of a float64
+}
+
+// Spread returns the time over which the node's pages must spread a request of each, so that the
+// backend can serve them in its spare time. The pages need it when the node is gone.
+func (s *Service) Spread() time.Duration {
+	return min(time.Duration(s.counts.spread.Load()), fullLife).Truncate(time.Second)
 }
 
 // Stats are the figures of a service.
@@ -131,7 +140,12 @@ type Stats struct {
 // Stats returns the present figures.
 func (s *Service) Stats() Stats {
 	c := &s.counts
+	share := cmp.Or(math.Float64frombits(c.share.Load()), firstShare)
+	if s.SignalsPerSecond > 0 {
+		share = 0
+	}
 	return Stats{
+		Share: share, Period: max(timedLife, s.Spread()),
 		Tickets: c.tickets.Load(), Signals: c.signals.Load(), WideSignals: c.wideSignals.Load(),
 		Lookups: c.lookups.Load(), LookupFailures: c.lookupFailures.Load(),
 		Subscriptions: c.subscriptions.Load(), Delayed: c.delayed.Load(),

@@ -16,6 +16,7 @@ type inbox struct {
 	mu            sync.Mutex // guards below
 	changes       *batch     // nil if there are none
 	arrived, left []*subscription
+	hidden        map[*subscription]bool // for those whose page has been hidden or shown
 }
 
 func newInbox(t *tables) *inbox { return &inbox{tables: t, wake: make(chan struct{}, 1)} }
@@ -67,6 +68,16 @@ func (in *inbox) leave(sub *subscription) {
 	nudge(in.wake)
 }
 
+func (in *inbox) setHidden(sub *subscription, isHidden bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.hidden == nil {
+		in.hidden = map[*subscription]bool{}
+	}
+	in.hidden[sub] = isHidden
+	nudge(in.wake)
+}
+
 func (in *inbox) takeChanges() *batch {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -75,10 +86,10 @@ func (in *inbox) takeChanges() *batch {
 	return taken
 }
 
-func (in *inbox) takeSubscriptions() (arrived, left []*subscription) {
+func (in *inbox) takeSubscriptions() (arrived, left []*subscription, hidden map[*subscription]bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	arrived, left = in.arrived, in.left
-	in.arrived, in.left = nil, nil
-	return arrived, left
+	arrived, left, hidden = in.arrived, in.left, in.hidden
+	in.arrived, in.left, in.hidden = nil, nil, nil
+	return arrived, left, hidden
 }

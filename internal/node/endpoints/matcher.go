@@ -3,6 +3,7 @@ package endpoints
 import (
 	"context"
 	"maps"
+	"math"
 	"time"
 
 	"github.com/tidewire/tidewire/internal/base/backoff"
@@ -17,6 +18,8 @@ const (
 	// gatherTime is the least time between two batches.
 	gatherTime = 25 * time.Millisecond
 	sweepEvery = 500 * time.Millisecond
+	// queuedAfter is the wait for its turn of which a page is told.
+	queuedAfter = time.Second
 )
 
 // matcher matches changes with subscriptions. One goroutine owns it.
@@ -25,12 +28,12 @@ type matcher struct {
 	latest instant // that now has returned
 	ring   ring
 	index  index
-	pacer  pacer
+	pacer  *pacer
 	stalls stalls
 	// old has the columns without which changes signal widely. named has those that only let paths
 	// ignore updates, and that get the memory which is left.
 	old, named oldColumns
-	// open has the subscriptions in the state waiting.
+	// open has the subscriptions that are waiting or due.
 	open map[*subscription]struct{}
 	// unconfirmed is a batch for which no snapshot could be taken yet.
 	unconfirmed *batch
@@ -41,7 +44,7 @@ func newMatcher(s *Service) *matcher {
 	return &matcher{
 		Service: s,
 		index:   index{byID: map[pathID]*path{}, byTable: map[row.Name][]*path{}},
-		pacer:   pacer{limit: s.SignalsPerSecond},
+		pacer:   newPacer(s.SignalsPerSecond),
 		stalls:  stalls{db: sqldialect.Latest{DB: s.Database}, ended: map[row.Name]chan struct{}{}},
 		old:     newOldColumns(store, store.Need),
 		named:   newOldColumns(store, store.Prefer),
@@ -69,8 +72,11 @@ func (m *matcher) run(ctx context.Context) {
 		}
 		began := time.Now()
 		m.matchChanges(ctx)
-		arrived, left := m.inbox.takeSubscriptions()
+		arrived, left, hidden := m.inbox.takeSubscriptions()
 		m.admit(ctx, arrived)
+		for sub, isHidden := range hidden {
+			m.setHidden(sub, isHidden)
+		}
 		for _, sub := range left {
 			m.move(sub, ended)
 		}
@@ -84,23 +90,34 @@ func (m *matcher) move(sub *subscription, next state) {
 	if next <= sub.state {
 		return
 	}
-	delete(m.open, sub)
-	if sub.state == dueWide || sub.state == dueByKey {
-		m.pacer.queueOf(sub.state).remove(sub)
+	if sub.state.isDue() {
+		m.pacer.remove(sub)
 	}
 	sub.state = next
 	switch next {
 	case waiting:
 		m.open[sub] = struct{}{}
 	case dueWide, dueByKey:
-		m.pacer.queueOf(next).add(sub)
-	case arriving, ended:
+		sub.dueAt = m.latest
+		m.pacer.add(sub, m.latest)
+	case ended:
+		delete(m.open, sub)
+	case arriving:
 	}
 	if next >= dueByKey {
 		for i := range sub.postings {
 			sub.postings[i].unlink()
 		}
 		sub.postings = nil
+	}
+}
+
+// setHidden records whether a subscription's page is hidden. If so, it need not wait for its turn.
+func (m *matcher) setHidden(sub *subscription, isHidden bool) {
+	sub.isHidden = isHidden
+	if isHidden && sub.state.isDue() {
+		m.pacer.remove(sub)
+		m.pacer.add(sub, m.latest)
 	}
 }
 
@@ -222,8 +239,8 @@ func (m *matcher) evict() {
 	}
 }
 
-// sweep makes the expired subscriptions due, and frees what nobody needs. While changes do not
-// arrive, every ticket is followed by the timer.
+// sweep makes the expired subscriptions due, tells pages that they wait for their turn, and frees
+// what nobody needs. While changes do not arrive, every ticket is followed by the timer.
 func (m *matcher) sweep() {
 	now := m.now()
 	isBlind := m.Engine.IsStale() || m.unconfirmed != nil
@@ -231,7 +248,12 @@ func (m *matcher) sweep() {
 		if sub.expires <= now || isBlind && sub.since.add(timedLife) <= now {
 			m.move(sub, dueWide)
 		}
+		if sub.state.isDue() && !sub.knowsQueue && sub.dueAt.add(queuedAfter) <= now {
+			sub.tellQueued()
+		}
 	}
+	m.counts.spread.Store(int64(m.pacer.spread(maps.Keys(m.open), now)))
+	m.pacer.sweep(now)
 	maps.DeleteFunc(m.doubts, func(_ source.Client, at instant) bool { return at.add(clockLife) <= now })
 	m.evict()
 	m.index.dropUnused(now)
@@ -241,17 +263,18 @@ func (m *matcher) sweep() {
 
 func (m *matcher) sendSignals() {
 	now := m.now()
-	m.pacer.noteLoad(now, len(m.open))
-	for sub := m.pacer.next(now); sub != nil; sub = m.pacer.next(now) {
+	for sub := range m.pacer.ready(now) {
 		m.counts.signals.Add(1)
 		if sub.state == dueWide {
 			m.counts.wideSignals.Add(1)
 		}
+		m.Record.noteSignal(sub, now)
 		m.move(sub, ended)
 		sub.signal(now)
 	}
-	m.counts.delayed.Store(int64(m.pacer.length()))
-	if m.pacer.length() > 0 {
+	m.counts.delayed.Store(int64(m.pacer.length))
+	m.counts.share.Store(math.Float64bits(m.pacer.share.workers))
+	if m.pacer.length > 0 {
 		nudge(m.inbox.wake)
 	}
 }

@@ -1,166 +1,222 @@
 package endpoints
 
 import (
-	"container/list"
+	"cmp"
+	"iter"
+	"math/bits"
 	"slices"
 	"time"
-
-	"github.com/tidewire/tidewire/internal/node/source"
 )
 
-// leastSignalsPerSecond is the rate of a node with few subscriptions, unless one is configured.
-const leastSignalsPerSecond = 100
+const (
+	// burstTime is for how long a lane may save the whole share.
+	burstTime = 100 * time.Millisecond
+	// The first lane has the costs below firstLaneCost. There are enough lanes for [mostCost].
+	firstLaneCost, laneCount = 8 * time.Millisecond, 13
+	// answerTime is how long, beyond twice its cost, a signal may go without any page's return.
+	answerTime = time.Second
+)
 
-// pacer decides which of the due subscriptions are signalled next. It allows a number of signals a
-// second, with an equal burst. Signals by key go first, but the others keep a quarter.
+// pacer decides which of the due subscriptions are signalled when. It is pure: it has no clock, and
+// sends nothing.
 //
-// Without a fixed limit, that number lets it signal all subscriptions within [timedLife]. Their
-// pages would make as many requests if they polled.
+// A signal costs the time that its route takes, and the pacer spends its [share] of the backend's
+// time. The [lane]s divide that equally. With a fixed limit, all signals cost the same, and the
+// pacer allows that number a second, with an equal burst.
+//
+// Two kinds of signal never wait. A hidden page makes no request, and a lone signal meets no other
+// refetch at the backend.
 type pacer struct {
 	limit int // signals a second, or zero
-	// load is the most subscriptions that the node has lately had, which it had at loadAt. Their
-	// present number would not do: it falls with each signal until the page has refetched.
-	load   int
-	loadAt instant
+	share share
+	costs costs
+	turns turns
 
-	allowance   float64
-	refilled    instant
+	lanes    [laneCount]lane
+	hidden   lane // It pays nothing.
+	length   int  // of all lanes
+	refilled instant
+	burst    time.Duration // at that time
+	// busyUntil is when the backend should have served the pages that have been signalled.
+	busyUntil instant
+	// answerDue is when a page should have returned. It is zero if one has since the last signal.
+	answerDue instant
+}
+
+// lane has the due subscriptions whose costs are within about a factor of two. A signal may
+// overdraw its lane's balance, and the next one waits until that is repaid. So a route of 5 s holds
+// up its own lane for 5 s, while the others go on.
+type lane struct {
+	balance     time.Duration // of the backend's time
 	sent        int
 	byKey, wide queue
 }
 
-// noteLoad takes the number of the subscriptions that are not due.
-func (p *pacer) noteLoad(now instant, waiting int) {
-	load := waiting + p.length()
-	if load >= p.load || p.loadAt.add(timedLife) < now {
-		p.load = load
-		p.loadAt = now
-	}
-}
+func (l *lane) length() int { return l.byKey.length + l.wide.length }
 
-func (p *pacer) perSecond() float64 {
-	if p.limit > 0 {
-		return float64(p.limit)
-	}
-	return max(leastSignalsPerSecond, float64(p.load)/timedLife.Seconds())
-}
-
-func (p *pacer) queueOf(due state) *queue {
+func (l *lane) queueOf(due state) *queue {
 	if due == dueByKey {
-		return &p.byKey
+		return &l.byKey
 	}
-	return &p.wide
+	return &l.wide
 }
 
-func (p *pacer) length() int { return p.byKey.length + p.wide.length }
+// next returns the subscription whose turn it is. Signals by key go first, but the others keep a
+// quarter. The lane is not empty.
+func (l *lane) next() *subscription {
+	l.sent++
+	if l.byKey.length == 0 || l.wide.length > 0 && l.sent%4 == 0 {
+		return l.wide.next()
+	}
+	return l.byKey.next()
+}
 
-// next returns a subscription that may be signalled now, or nil. It stays in its queue.
-func (p *pacer) next(now instant) *subscription {
-	elapsed := time.Duration(now-p.refilled) * time.Microsecond
-	perSecond := p.perSecond()
-	p.allowance = min(perSecond, p.allowance+elapsed.Seconds()*perSecond)
+func newPacer(limit int) *pacer {
+	return &pacer{
+		limit: limit, share: share{workers: firstShare}, costs: costs{},
+		turns: turns{byViewer: map[viewer]*turn{}, trips: mostTrips},
+	}
+}
+
+// add queues a subscription whose state is due.
+func (p *pacer) add(sub *subscription, now instant) {
+	switch {
+	case sub.isHidden:
+		sub.lane = &p.hidden
+	case p.limit > 0:
+		sub.lane = &p.lanes[0]
+	default:
+		_, listed := p.costs.of(sub, now)
+		sub.lane = &p.lanes[bits.Len64(uint64(listed/firstLaneCost))]
+	}
+	sub.lane.queueOf(sub.state).add(sub)
+	p.length++
+}
+
+func (p *pacer) remove(sub *subscription) {
+	sub.lane.queueOf(sub.state).remove(sub)
+	p.length--
+}
+
+// ready yields the subscriptions that may be signalled now. The caller removes each.
+func (p *pacer) ready(now instant) iter.Seq[*subscription] {
+	return func(yield func(*subscription) bool) {
+		p.refill(now)
+		for p.hidden.length() > 0 {
+			if !yield(p.hidden.next()) {
+				return
+			}
+		}
+		for i := range p.lanes {
+			l := &p.lanes[i]
+			if l.length() == 1 && p.length == 1 && now >= p.busyUntil {
+				l.balance = max(l.balance, 0)
+			}
+			for l.length() > 0 && l.balance >= 0 {
+				sub := l.next()
+				p.charge(sub, now)
+				if !yield(sub) {
+					return
+				}
+			}
+		}
+		p.share.adjust(now, p.length > 0 && !p.isUnanswered(now))
+	}
+}
+
+// isUnanswered reports whether no page has returned although some should have. The backend may then
+// have stalled, and would find all further requests in its queue afterwards.
+func (p *pacer) isUnanswered(now instant) bool { return p.answerDue != 0 && now > p.answerDue }
+
+// rate returns the share that the pacer may spend now, and the most that a lane may save.
+func (p *pacer) rate(now instant) (workers float64, burst time.Duration) {
+	if p.limit > 0 {
+		// The last signal of a burst overdraws the balance.
+		return 1, time.Second - time.Second/time.Duration(p.limit)
+	}
+	workers = p.share.workers
+	if p.isUnanswered(now) {
+		workers = leastShare
+	}
+	return workers, time.Duration(workers * float64(burstTime))
+}
+
+// refill divides the gain since the last call equally. What a full lane leaves goes to the others.
+func (p *pacer) refill(now instant) {
+	workers, burst := p.rate(now)
+	gain := time.Duration(workers * float64(min(now.since(p.refilled), time.Minute)))
 	p.refilled = now
-	if p.allowance < 1 || p.length() == 0 {
-		return nil
+	var fullestFirst [laneCount]*lane
+	for i := range p.lanes {
+		fullestFirst[i] = &p.lanes[i]
 	}
-	p.allowance--
-	p.sent++
-	if p.byKey.length == 0 || p.wide.length > 0 && p.sent%4 == 0 {
-		return p.wide.next()
+	slices.SortFunc(fullestFirst[:], func(a, b *lane) int { return cmp.Compare(b.balance, a.balance) })
+	for i, l := range fullestFirst {
+		if l.balance >= min(burst, p.burst) {
+			l.balance = burst // A full lane stays full, so that idle ones take nothing as the share grows.
+		}
+		part := min(burst-l.balance, gain/time.Duration(laneCount-i))
+		l.balance += part
+		gain -= part
 	}
-	return p.byKey.next()
+	p.burst = burst
 }
 
-// maxOpenedLines bounds the lines that one connection has opened for causes.
-const maxOpenedLines = 4
-
-// queue has a line for each cause. The lines take turns, so a crowd delays only itself, and the
-// connections take turns within each line. A connection that has opened [maxOpenedLines] gets one
-// further line for its other causes, so that many tickets do not give it many turns.
-type queue struct {
-	lines  rotation[lineID, line]
-	opened map[source.Client]int
-	length int
+// costOf returns the part of the backend's time that a subscription's signal takes.
+func (p *pacer) costOf(sub *subscription, now instant) time.Duration {
+	if p.limit > 0 {
+		return time.Second / time.Duration(p.limit)
+	}
+	cost, _ := p.costs.of(sub, now)
+	return cost
 }
 
-// lineID has either a cause or a connection.
-type lineID struct {
-	cause  cause
-	client source.Client
-}
-
-// line has the due subscriptions of each connection, from the oldest.
-type line struct {
-	opener source.Client
-	subs   rotation[source.Client, []*subscription]
-}
-
-func (q *queue) add(sub *subscription) {
-	if q.opened == nil {
-		q.opened = map[source.Client]int{}
-	}
-	sub.line = lineID{cause: sub.cause}
-	if !q.lines.has(sub.line) && q.opened[sub.client] >= maxOpenedLines {
-		sub.line = lineID{client: sub.client}
-	}
-	l := q.lines.at(sub.line)
-	if l.opener == nil {
-		l.opener = sub.client
-		q.opened[l.opener]++
-	}
-	subs := l.subs.at(sub.client)
-	*subs = append(*subs, sub)
-	q.length++
-}
-
-func (q *queue) remove(sub *subscription) {
-	l := q.lines.at(sub.line)
-	subs := l.subs.at(sub.client)
-	*subs = slices.DeleteFunc(*subs, func(other *subscription) bool { return other == sub })
-	q.length--
-	if len(*subs) == 0 {
-		l.subs.remove(sub.client)
-	}
-	if l.subs.turns.Len() > 0 {
+func (p *pacer) charge(sub *subscription, now instant) {
+	cost := p.costOf(sub, now)
+	sub.lane.balance -= cost
+	p.busyUntil = max(p.busyUntil, now.add(cost))
+	if p.limit > 0 {
 		return
 	}
-	q.lines.remove(sub.line)
-	q.opened[l.opener]--
-	if q.opened[l.opener] == 0 {
-		delete(q.opened, l.opener)
+	p.turns.begin(sub, now, cost)
+	if due := now.add(2*cost + answerTime); p.answerDue == 0 || due < p.answerDue {
+		p.answerDue = due
 	}
 }
 
-// next returns the subscription whose turn it is, and passes the turn on. The queue is not empty.
-func (q *queue) next() *subscription { return (*q.lines.next().subs.next())[0] }
-
-// rotation is a map whose values take turns. The zero value is empty.
-type rotation[K comparable, V any] struct {
-	turns list.List // of *V
-	byKey map[K]*list.Element
-}
-
-func (r *rotation[K, V]) has(key K) bool { return r.byKey[key] != nil }
-
-// at returns the value of a key. A new key gets a zero value, and the last turn.
-func (r *rotation[K, V]) at(key K) *V {
-	if r.byKey == nil {
-		r.byKey = map[K]*list.Element{}
+// noteArrival learns from a new subscription, which may be the return of a signalled page.
+func (p *pacer) noteArrival(sub *subscription) {
+	if t := p.turns.answeredBy(sub); t != nil {
+		// The time of an older adapter's request is an estimate, and may be too long.
+		sub.took = max(leastCost, min(sub.took, sub.arrival.at.since(t.at)))
+		// A route's first request is often slow, and its cost must not outlast the next one.
+		t.lane.balance += max(0, t.charged-2*sub.took)
+		page := p.turns.end(t, sub)
+		if page.isLate {
+			sub.took = min(sub.took, 3*t.charged) // The rest is probably a queue or a stall.
+		}
+		p.share.noteReturn(page)
+		p.answerDue = 0
 	}
-	if !r.has(key) {
-		r.byKey[key] = r.turns.PushBack(new(V))
+	p.costs.note(sub.route.Load(), sub.took, sub.arrival.at)
+}
+
+// spread returns the time over which visible pages must spread one request each, if the node does
+// not pace them. Such requests come at random, so they get only three quarters of the share.
+func (p *pacer) spread(subs iter.Seq[*subscription], now instant) time.Duration {
+	var total time.Duration
+	for sub := range subs {
+		if !sub.isHidden {
+			total += p.costOf(sub, now)
+		}
 	}
-	return r.byKey[key].Value.(*V)
+	if p.limit > 0 {
+		return total
+	}
+	return time.Duration(float64(total) / (0.75 * p.share.workers))
 }
 
-func (r *rotation[K, V]) remove(key K) {
-	r.turns.Remove(r.byKey[key])
-	delete(r.byKey, key)
-}
-
-// next returns the value whose turn it is, and passes the turn on. The rotation is not empty.
-func (r *rotation[K, V]) next() *V {
-	turn := r.turns.Front()
-	r.turns.MoveToBack(turn)
-	return turn.Value.(*V)
+func (p *pacer) sweep(now instant) {
+	p.costs.sweep(now)
+	p.turns.sweep(now)
 }

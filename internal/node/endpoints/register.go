@@ -2,6 +2,7 @@ package endpoints
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,6 +26,8 @@ const TicketsPath = "/v1/tickets"
 const (
 	maxRequestBytes = 1 << 20
 	maxPending      = 16
+	// tookHeader has the milliseconds that the backend's request has taken. It is optional.
+	tookHeader = "Tidewire-Took-Ms"
 )
 
 // request has the statements that a backend has run for one of its own requests.
@@ -99,7 +102,8 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	if err == nil && (in.AgeMs == nil || *in.AgeMs < 0) {
 		err = wire.Errorf(wire.CodeBodyInvalid, "age_ms is required, and must not be negative")
 	}
-	if err != nil {
+	took, tookErr := tookOf(r.Header)
+	if err := cmp.Or(err, tookErr); err != nil {
 		s.Problems.Write(w, err)
 		return
 	}
@@ -107,9 +111,14 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	s.counts.tickets.Add(1)
 
 	in.identify(r.Header)
-	s.Record.update(routeID(in.route), func(route *Route) {
+	age := time.Duration(min(*in.AgeMs*float64(time.Millisecond), float64(fullLife)))
+	head := s.clock.ticket(age + time.Since(in.received))
+	head.route = routeID(in.route)
+	head.took = took
+	s.Record.update(head.route, func(route *Route) {
 		route.Name = in.route
 		route.Tickets++
+		route.CostMs = follow(route.CostMs, head.cost().Seconds()*1000)
 	})
 
 	d := s.draftOf(in)
@@ -118,14 +127,24 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 		rest.Answer(w, response{Ticket: pausedTicket, Whole: []string{}, Timed: []string{}})
 		return
 	}
-	age := time.Duration(min(*in.AgeMs*float64(time.Millisecond), float64(fullLife)))
-	head := s.clock.ticket(age + time.Since(in.received))
-	head.route = routeID(in.route)
 	key, _ := auth.Token(r)
 	sealed := d.seal(s.sealer, head, key)
 	s.explain(in, d)
 	whole := subjectsOf(slices.Collect(maps.Values(d.whole)))
 	rest.Answer(w, response{sealed, whole, subjectsOf(d.timed), d.isPending})
+}
+
+// tookOf returns the time in the [tookHeader], or zero without one.
+func tookOf(header http.Header) (time.Duration, error) {
+	text := header.Get(tookHeader)
+	if text == "" {
+		return 0, nil
+	}
+	took, err := time.ParseDuration(text + "ms")
+	if err != nil || took < 0 {
+		return 0, wire.Errorf(wire.CodeDataInvalid, "%s must be a number that is not negative", tookHeader)
+	}
+	return min(max(took, leastCost), mostCost), nil
 }
 
 func (s *Service) draftOf(in *request) *draft {

@@ -61,6 +61,14 @@ type Record struct {
 	routes map[uint32]*Route
 }
 
+// follow moves a mean an eighth of the way towards a new value. A zero mean takes the value.
+func follow(mean, value float64) float64 {
+	if mean == 0 {
+		return value
+	}
+	return mean + (value-mean)/8
+}
+
 func routeID(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
 
 // update changes a route. A new one may take the place of the least recently used.
@@ -101,16 +109,25 @@ func (r *Record) nameOf(id uint32) string {
 	return ""
 }
 
-// noteSignal counts a signal for the route of its ticket, which is zero if that was unreadable. It
-// returns what the client may learn of the cause.
-func (s *Service) noteSignal(route uint32, cause string) string {
-	if route != 0 {
-		s.Record.update(route, func(r *Route) { r.Signals++ })
+// noteSignal counts the signal of a due subscription for its route. An unreadable ticket has none.
+func (r *Record) noteSignal(sub *subscription, now instant) {
+	id, waited := sub.route.Load(), now.since(sub.dueAt)
+	if id == 0 {
+		return
 	}
-	if !s.TellsCauses {
-		return ""
+	r.update(id, func(route *Route) {
+		route.Signals++
+		if !sub.isHidden {
+			route.WaitMs = follow(route.WaitMs, waited.Seconds()*1000)
+		}
+	})
+	// Old tickets wait after each restart, which is not their route's fault.
+	if waited <= longWait || sub.state != dueByKey {
+		return
 	}
-	return cause
+	if name := r.nameOf(id); name != "" {
+		r.notes.add(time.Now(), waitsFinding(name))
+	}
 }
 
 // readsOf returns how the ticket of a draft is followed.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/hub"
@@ -30,6 +31,8 @@ const (
 	ended
 )
 
+func (s state) isDue() bool { return s == dueWide || s == dueByKey }
+
 // cause says why a subscription is due: rows with a hash on a path have changed. The hash is zero
 // if it is not known. The zero value stands for the timer.
 type cause struct {
@@ -54,15 +57,33 @@ type subscription struct {
 	bytes   int           // its part of the service's waitingBytes; owned by its lane
 
 	// Set by Begin, and then owned by the matcher.
-	state state
-	// cause and line are set when it becomes due.
+	state    state
+	arrival  arrival
+	took     time.Duration // by the ticket's request
+	isHidden bool          // Its page is out of the user's sight.
+	// These are set when it becomes due.
 	cause cause
+	dueAt instant
+	lane  *lane
 	line  lineID
+	// knowsQueue means that its page has been told that it waits for its turn.
+	knowsQueue bool
 	// since is the first stamp of a change that the response may lack.
 	since, expires instant
 	watches        []watch // until it has postings
 	postings       []posting
 	ownWrites      map[row.Name]ownWrite
+}
+
+// arrival says how a ticket has reached the node.
+type arrival struct {
+	at instant
+	// after is the last signal that the page had from this node before its request, or zero.
+	after instant
+	// held is for how long the page itself has delayed the request after its signal.
+	held time.Duration
+	// travelled is the ticket's time from its issue, through the backend and the page, to this node.
+	travelled time.Duration
 }
 
 // Key implements [source.Source]. Each sid is a subscription of its own, since the tabs that share
@@ -89,7 +110,7 @@ func (s *Service) Do(source.Client, source.Subscription, wire.Command) error {
 	return wire.Errorf(wire.CodeDataInvalid, "a ticket can only be subscribed to")
 }
 
-// Begin implements [source.Subscription]. The client gets no answer before the signal.
+// Begin implements [source.Subscription]. The client gets no acknowledgement.
 func (sub *subscription) Begin(c wire.Command) error {
 	s := sub.service
 	t := s.sealer.open(c.Ticket)
@@ -105,6 +126,13 @@ func (sub *subscription) Begin(c wire.Command) error {
 	if waiting > int64(s.WaitingBytes) {
 		return wire.Errorf(wire.CodeSubscriptionLimit, "the node's memory for waiting tickets is full")
 	}
+	sub.took = t.cost()
+	sub.isHidden = c.Hidden
+	sub.arrival = arrival{
+		at:        s.clock.now(),
+		held:      time.Duration(min(c.HeldMs, uint32(turnLife.Milliseconds()))) * time.Millisecond,
+		travelled: min(max(0, time.Since(time.UnixMicro(t.issuedUnix))), turnLife),
+	}
 	s.clock.adopt(&t)
 	sub.since = t.began
 	// The response has all changes up to a signal that the page had before it fetched, including
@@ -112,6 +140,7 @@ func (sub *subscription) Begin(c wire.Command) error {
 	// be.
 	if signalled, ok := s.clock.parse(c.After); ok && signalled < t.issued {
 		sub.since = max(t.began, signalled+1)
+		sub.arrival.after = signalled
 	}
 	sub.route.Store(t.route)
 	sub.expires, sub.watches, sub.ownWrites = t.expires, t.watches, t.ownWrites
@@ -123,8 +152,20 @@ func (sub *subscription) Begin(c wire.Command) error {
 func (sub *subscription) signal(now instant) {
 	at := sub.service.clock.format(now)
 	changed := wire.Reply{Type: wire.TypeChanged, SID: sub.sid, ChangedAt: at}
-	changed.Cause = sub.service.noteSignal(sub.route.Load(), sub.cause.String())
+	if sub.service.TellsCauses {
+		changed.Cause = sub.cause.String()
+	}
 	sub.client.Later(sub, func() { sub.client.Finish(sub, changed) }) // A closing connection ends it.
+}
+
+// tellQueued tells the client that the subscription is due, and waits for its turn.
+func (sub *subscription) tellQueued() {
+	sub.knowsQueue = true
+	sub.client.Later(sub, func() {
+		if sub.client.Holds(sub) {
+			sub.client.Say(wire.Reply{Type: wire.TypeQueued, For: sub.sid})
+		}
+	})
 }
 
 // meet returns the first of some changes of a table that makes the subscription due, or nil.
@@ -166,8 +207,11 @@ func (*subscription) Lane() string { return Name }
 // Channel implements [source.Subscription].
 func (*subscription) Channel() string { return "" }
 
-// Repeat implements [source.Subscription].
-func (*subscription) Repeat(wire.Command) error { return nil }
+// Repeat implements [source.Subscription]. A page repeats its command when it is hidden or shown.
+func (sub *subscription) Repeat(c wire.Command) error {
+	sub.service.inbox.setHidden(sub, c.Hidden)
+	return nil
+}
 
 // Recheck implements [source.Subscription]. The ticket is the permission.
 func (*subscription) Recheck() error { return nil }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
@@ -16,12 +17,32 @@ type ticket struct {
 	began, issued, expires instant
 	issuedUnix             int64  // in microseconds
 	route                  uint32 // the hash of the backend's route; zero if that is unknown
-	watches                []watch
+	// took is the time of the request, in whole [leastCost]s. It is zero if the backend has not said.
+	took    time.Duration
+	watches []watch
 	// ownWrites has what the request itself has written to the tables that it reads. A refetch
 	// writes the same again, so such changes would cause a loop.
 	ownWrites map[row.Name]ownWrite
 	// isOfOtherRelease means that a backend key has sealed it in another format. All else is zero.
 	isOfOtherRelease bool
+}
+
+// adapterTimeout is what an adapter adds to age_ms by default.
+const adapterTimeout = 250 * time.Millisecond
+
+// cost returns the time of the ticket's request, or an estimate of it.
+func (t *ticket) cost() time.Duration {
+	took := t.took
+	switch {
+	case t.route == 0:
+		took = unknownCost
+	case took == 0:
+		took = t.issued.since(t.began)
+		if took > adapterTimeout {
+			took -= adapterTimeout
+		}
+	}
+	return min(max(took, leastCost), mostCost)
 }
 
 // watch has the sorted hashes that matter on one path.
@@ -54,7 +75,8 @@ func (t *ticket) encode() []byte {
 	var w writer
 	w.number(ticketFormat)
 	w.number(uint64(t.issuer))
-	w.number(uint64(t.route))
+	// A node that does not know the time drops these upper bits, and so still reads the ticket.
+	w.number(uint64(t.took/leastCost)<<32 | uint64(t.route))
 	w.number(uint64(t.issuedUnix))
 	w.number(uint64(t.began))
 	w.number(uint64(t.issued - t.began))
@@ -93,7 +115,10 @@ func decodeTicket(data []byte) ticket {
 	if r.number() != ticketFormat {
 		return ticket{}
 	}
-	t := ticket{issuer: uint32(r.number()), route: uint32(r.number())}
+	t := ticket{issuer: uint32(r.number())}
+	tookAndRoute := r.number()
+	t.took = time.Duration(tookAndRoute>>32) * leastCost
+	t.route = uint32(tookAndRoute)
 	t.issuedUnix = int64(r.number())
 	t.began = instant(r.number())
 	t.issued = t.began + instant(r.number())

@@ -90,8 +90,8 @@ type Config struct {
 	Standby bool
 	// Streams is announced as [wire.Welcome.Streams].
 	Streams bool
-	// Tickets is announced as [wire.Welcome.Tickets].
-	Tickets bool
+	// Spread returns [wire.Welcome.SpreadMs]. It is nil unless the server honours tickets.
+	Spread func() time.Duration
 }
 
 // Server holds the sessions of a node. Its methods may be called from any goroutine.

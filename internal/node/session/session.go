@@ -340,7 +340,10 @@ func (s *Session) welcome(first bool) {
 		Build:       sv.Build,
 		HeartbeatMs: sv.HeartbeatInterval.Milliseconds(),
 		Limits:      sv.Limits,
-		Tickets:     sv.Tickets,
+	}
+	if sv.Spread != nil {
+		w.Tickets = true
+		w.SpreadMs = sv.Spread().Milliseconds()
 	}
 	w.Session, _ = s.Identity()
 	if s.grant() == access.OnlyTickets { // The rest would name claims and mutations.

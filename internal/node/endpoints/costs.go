@@ -1,0 +1,66 @@
+package endpoints
+
+import (
+	"maps"
+	"time"
+)
+
+const (
+	// A request counts with a time between these bounds. A page gives it up after 25 s.
+	leastCost, mostCost = 100 * time.Microsecond, 25 * time.Second
+	// unknownCost is the time of the request behind an unreadable ticket.
+	unknownCost = 50 * time.Millisecond
+	costMemory  = 10 * time.Second
+	// costLife is how long the cost of a route outlasts its subscriptions.
+	costLife = time.Minute
+)
+
+// costs has the time that each route with subscriptions takes. A ticket's own time would not do:
+// on an asynchronous backend, it includes the queue of its moment.
+type costs map[uint32]*routeCost
+
+type routeCost struct {
+	mean time.Duration
+	// listed follows the mean only by large steps, so that the route's crowd stays in one [lane].
+	listed time.Duration
+	// count is the number of its requests, of which the last came at notedAt.
+	count           int
+	notedAt, usedAt instant
+}
+
+// note takes the time of a request. The mean is that of about the last [costMemory], or of the last
+// eight requests if those took longer. So neither a queue nor one slow request raises it much.
+func (c costs) note(route uint32, took time.Duration, now instant) {
+	known := c[route]
+	if known == nil {
+		known = &routeCost{mean: took}
+		c[route] = known
+	}
+	known.count++
+	weight := min(now.since(known.notedAt).Seconds()/costMemory.Seconds(), 1.0/8)
+	weight = max(weight, 1/float64(known.count))
+	known.mean += time.Duration(weight * float64(min(took, 4*known.mean)-known.mean))
+	known.notedAt = now
+	known.usedAt = now
+	if known.mean > known.listed*3/2 || known.mean < known.listed*2/3 {
+		known.listed = known.mean
+	}
+}
+
+// of returns the cost of a subscription's signal, and the cost that chooses its lane. A page that
+// takes far longer than its route, as that of a large tenant may, costs more than the others.
+func (c costs) of(sub *subscription, now instant) (cost, listed time.Duration) {
+	known := c[sub.route.Load()]
+	if known == nil {
+		return sub.took, sub.took
+	}
+	known.usedAt = now
+	if sub.took > 4*known.mean {
+		return sub.took, sub.took
+	}
+	return known.mean, known.listed
+}
+
+func (c costs) sweep(now instant) {
+	maps.DeleteFunc(c, func(_ uint32, known *routeCost) bool { return known.usedAt.add(costLife) < now })
+}

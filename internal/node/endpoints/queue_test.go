@@ -1,0 +1,44 @@
+package endpoints
+
+import "testing"
+
+func TestCausesTakeTurnsAndConnectionsWithinThem(t *testing.T) {
+	t.Parallel()
+	// due has one subscription for each letter, which names its connection.
+	type due struct {
+		hash        uint32
+		connections string
+	}
+	for name, c := range map[string]struct {
+		due  []due
+		want string
+	}{
+		"a quiet page passes a crowd":       {[]due{{1, "abcd"}, {2, "q"}}, "aqbcd"},
+		"connections take turns in a crowd": {[]due{{1, "aaabc"}}, "abcaa"},
+		"a crowd's member has a quiet page": {[]due{{1, "abcd"}, {2, "d"}}, "adbcd"},
+		"a connection opens only a few lines": {
+			[]due{{1, "a"}, {2, "a"}, {3, "a"}, {4, "a"}, {5, "a"}, {6, "a"}, {7, "a"}, {8, "q"}},
+			"aaaaaqaa",
+		},
+	} {
+		var q queue
+		clients := map[rune]*namedClient{}
+		for _, d := range c.due {
+			for _, letter := range d.connections {
+				if clients[letter] == nil {
+					clients[letter] = &namedClient{name: string(letter)}
+				}
+				q.add(&subscription{client: clients[letter], cause: cause{hash: d.hash}})
+			}
+		}
+		got := ""
+		for q.length > 0 {
+			sub := q.next()
+			q.remove(sub)
+			got += sub.client.(*namedClient).name
+		}
+		if got != c.want || len(q.opened) > 0 {
+			t.Errorf("%s: the order is %q, want %q; %d openers remain", name, got, c.want, len(q.opened))
+		}
+	}
+}
