@@ -13,6 +13,7 @@ import {
   expectNotice,
   expectNoWrite,
   expectWrites,
+  hidden,
   library,
   press,
   recordWrites,
@@ -143,6 +144,49 @@ inBrowsers((open) => {
     })
   })
 
+  describe.each([
+    ['the only card of a queue', (inner: string) => `<div class="card">${inner}</div>`],
+    ['a row', (inner: string) => `<ul><li>${inner}</li></ul>`],
+  ])('%s, whose hidden field "task" names its record,', (_, wrap) => {
+    async function visitTask() {
+      const tab = await open()
+      const writes = recordWrites(tab)
+      const task = { id: 1, title: 'Pears', version: 1 }
+      const fields = () => hidden('task', task.id) + hidden('version', task.version) + hidden('_csrf', tab.refreshes)
+      const form = () => `<form method="post" action="/approve">${fields()}<button>Approve</button></form>`
+      await visit(tab, () => wrap(`<b>${task.title}</b>${form()}`))
+      return { tab, writes, task }
+    }
+
+    it('takes no click just after it has become another record', async () => {
+      const { tab, writes, task } = await visitTask()
+      await rest(tab, 0)
+      Object.assign(task, { id: 2, title: 'Plums' })
+      await changeUntilMerged(tab)
+      await press(tab)
+      await expectNoWrite(tab, writes)
+      await expectNotice(tab, 'moved')
+    })
+
+    it('takes no Enter that was meant for the last record', async () => {
+      const { tab, writes, task } = await visitTask()
+      await tab.page.focus('button')
+      Object.assign(task, { id: 2, title: 'Plums' })
+      await tab.change()
+      await tab.page.keyboard.press('Enter')
+      await expectNoWrite(tab, writes)
+    })
+
+    it('takes a click after a new title, version and token', async () => {
+      const { tab, writes, task } = await visitTask()
+      await rest(tab, 0)
+      Object.assign(task, { title: 'Plums', version: 2 })
+      await changeUntilMerged(tab)
+      await press(tab)
+      await expectWrites(writes, ['/approve task=1 version=2 _csrf=1'])
+    })
+  })
+
   it.each<[string, Row]>([
     ['their own ids', byRecord],
     [
@@ -270,6 +314,38 @@ inBrowsers((open) => {
         await expectNoWrite(tab, writes)
       }
       await expectNotice(tab, 'unbound')
+    })
+
+    describe.each([
+      ['an empty table', '<table><tbody></tbody></table>'],
+      ['a row that says so', '<table><tbody><tr><td>No tasks</tbody></table>'],
+      ['no table', '<p>No tasks</p>'],
+    ])('in a list that had no records at load, but %s,', (_, empty) => {
+      async function clickFirstRow(head: string) {
+        const tab = await open()
+        const writes = recordWrites(tab)
+        await visit(tab, () => (tab.refreshes ? `<table><tbody>${byRecord('n', 0)}</tbody></table>` : empty), head)
+        await tab.change()
+        await clickFirst(tab)
+        return { tab, writes }
+      }
+
+      it('is not skipped', async () => {
+        const { tab, writes } = await clickFirstRow(bindOnce('button', listen('click')))
+        await expectNoWrite(tab, writes)
+        await expectNotice(tab, 'unbound')
+      })
+
+      it('is asked for if it is bound at tidewire:morph', async () => {
+        const { tab } = await clickFirstRow(bindAlways('form', listen('submit')))
+        expect(await tab.texts('title')).toEqual(['Delete n?'])
+        await expectNoNotice(tab)
+      })
+
+      it('is not expected of a page without scripts', async () => {
+        const { writes } = await clickFirstRow('')
+        await expectWrites(writes, ['/delete/n'])
+      })
     })
 
     it.each([

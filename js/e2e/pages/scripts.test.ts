@@ -80,16 +80,49 @@ inBrowsers((open) => {
     await expectOffered(tab, 'changed')
   })
 
-  it('a row that the user has swapped is offered if a colleague undoes that write at once', async () => {
+  describe.each([
+    ['a row with an id', 'li', 'id="task-1"', 'outerHTML'],
+    ['a row without an id', 'li', '', 'outerHTML'],
+    ["a row's content", 'li', '', 'innerHTML'],
+    ['a card without an id', 'div', 'class="task"', 'outerHTML'],
+    ["a card's content", 'div', 'class="task"', 'innerHTML'],
+    ['a section with an id', 'section', 'id="task-1"', 'outerHTML'],
+  ])('%s that the user has swapped', (_, tag, attributes, swap) => {
+    const content = (state: string) =>
+      `<b>${state}</b><button hx-post="/close" hx-target="closest ${tag}" hx-swap="${swap}">Close</button>`
+    const task = (state: string) => `<${tag} ${attributes}>${content(state)}</${tag}>`
+
+    it.each([
+      ['is offered if a colleague undoes that write at once', 'open'],
+      ['causes no notice if that write stays', 'closed'],
+    ])('%s', async (_, later) => {
+      const tab = await open()
+      let state = 'open'
+      tab.app.post('/close', (_, res) => void res.send(swap === 'outerHTML' ? task('closed') : content('closed')))
+      const other = `<${tag} class="task"><a href="/tasks/2">Other</a></${tag}>`
+      await visit(tab, () => `<main>${task(state)}${other}</main>`, library('htmx-2'))
+      await click(tab, 'button')
+      await untilShown(tab, 'b', ['closed'])
+      state = later
+      await tab.change()
+      if (later === 'open') await expectOffered(tab, 'changed')
+      else await expectNoNotice(tab)
+    })
+  })
+
+  it.each([
+    ['a message', '<div id="result"></div>', '<div id="result">Saved</div>'],
+    ['a rejected form', '<form id="result">Title <input></form>', '<form id="result">Title <input> is required</form>'],
+    ['other rows', '<ul><li>a<li>b</ul>', '<ul><li>c<li>d</ul>'],
+  ])('a swap that shows %s is no undone write', async (_, served, swapped) => {
     const tab = await open()
-    const row = (state: string) =>
-      `<li id="task-1"><b>${state}</b><button hx-post="/close" hx-target="closest li" hx-swap="outerHTML">Close</button>`
-    tab.app.post('/close', (_, res) => void res.send(row('closed')))
-    await visit(tab, () => `<ul>${row('open')}</ul>`, library('htmx-2'))
+    const swap = `const result = document.querySelector('#result')
+      if (result) result.outerHTML = '${swapped}'
+      else document.querySelector('ul').innerHTML = '${swapped}'.slice(4, -5)`
+    await visit(tab, () => `${served}<button>Go</button>`, delegate('click', 'button', swap))
     await click(tab, 'button')
-    await untilShown(tab, 'b', ['closed'])
     await tab.change()
-    await expectOffered(tab, 'changed')
+    await expectNoNotice(tab)
   })
 
   it('a tooltip learns that its row has left the pointer', async () => {

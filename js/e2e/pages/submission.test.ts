@@ -13,6 +13,7 @@ import {
   offers,
   options,
   recordWrites,
+  roundTrip,
   type,
   untilShown,
   visit,
@@ -193,6 +194,34 @@ inBrowsers((open) => {
         await expectWrites(writes, [sent])
         expect((await offers(tab)).map(({ reason }) => reason)).not.toContain('held')
       })
+    })
+  })
+
+  describe("a text in the form that changes together with the user's own save", () => {
+    const byFetch = `event.preventDefault(); ${FETCH}; document.querySelector('output').textContent = 'Saved'`
+    const byHtmx = 'hx-post="/save" hx-target="output"'
+
+    it.each<[string, Sender]>([
+      ['htmx 2', { form: byHtmx, head: library('htmx-2') }],
+      ['htmx 4', { form: byHtmx, head: library('htmx-4') }],
+      ['fetch', { head: delegate('submit', 'form', byFetch) }],
+    ])('is offered unless %s has shown it', async (_, sender) => {
+      let status = ''
+      const { tab, change } = await editOrder(sender, () => `<output>${status}</output>`)
+      tab.app.post('/save', (_, res) => void res.send('Saved'))
+      async function saveAndType(): Promise<void> {
+        await clickSave(tab)
+        await roundTrip(tab)
+        await untilShown(tab, 'form:not(.htmx-request) output:not(.htmx-settling)', ['Saved'])
+        await type(tab, '[name=title]', '!')
+      }
+      await saveAndType()
+      status = 'Saved'
+      await change({ title: 'Mine' })
+      await expectNoNotice(tab)
+      await saveAndType()
+      await change({ title: 'Mine!', total: 12 })
+      await expectOffered(tab, 'changed')
     })
   })
 

@@ -34,21 +34,11 @@ export interface Difference {
 /** The old and the new version of a field whose value has changed. */
 type Change = readonly [old: Field, next: Field]
 
-/** What was last found about a held form's markup, apart from the values of its fields. */
-interface Surroundings {
-  /** The values from the page's own writes that the server had. */
-  readonly ownValues: string
-  /** The markup that the page has, or that those writes explain. */
-  readonly expected: string
-  readonly hasChanged: boolean
-}
-
 /** Compares the forms that keep their old version with a series of responses. */
 export class HeldForms {
   readonly #copy: Copy
   /** The names of the texts that two responses in a row have agreed on. */
   readonly #steady = new Set<string>()
-  #surroundings = new Map<Element, Surroundings>()
 
   constructor(copy: Copy) {
     this.#copy = copy
@@ -64,7 +54,6 @@ export class HeldForms {
 
   /** Returns how held elements of the copy differ from their heirs, unless only in tokens. */
   differences(held: readonly Element[], heirs: Heirs): Difference[] {
-    this.#surroundings = new Map([...this.#surroundings].filter(([old]) => held.includes(old)))
     return held.flatMap((old) => {
       const next = heirs.of(old)
       return (next && this.#differenceOf(old, next)) ?? []
@@ -75,9 +64,8 @@ export class HeldForms {
     const live = this.#copy.twinOf(old)
     const changes = changedFields(old, next)
     const isOwn = ([before, field]: Change) => isOwnValue(this.#copy.twinOf(before), defaultValue(field))
-    const own = changes.filter(isOwn).map(([, field]) => field)
     // An editor may show the text of a hidden field. After an own write, that is a new version.
-    const countsHidden = !own.length && live.querySelector(EDITOR) !== null
+    const countsHidden = !changes.some(isOwn) && live.querySelector(EDITOR) !== null
     const foreign = changes.filter((change) => !isOwn(change) && (countsHidden || !change[1].matches(HIDDEN)))
     if (!foreign.length && markupOf(old) === markupOf(next)) return undefined
 
@@ -87,22 +75,10 @@ export class HeldForms {
     const isNamed = ([, field]: Change) => !field.matches(UNNAMED) && !shifted.some((row) => field.name.startsWith(row))
     return {
       live,
-      isBehind: this.#hasNewSurroundings(old, next, own) || certain.length > 0 || hasNewChoices(old, next, live),
+      isBehind: hasNewSurroundings(old, next, live) || certain.length > 0 || hasNewChoices(old, next, live),
       isUnsure: certain.length < foreign.length,
       conflicts: certain.filter(isNamed).map(([before, field]) => conflictOf(this.#copy.twinOf(before), field)),
     }
-  }
-
-  /** What comes together with a new value of the page's own is no news, such as "Saved at 9:41". */
-  #hasNewSurroundings(old: Element, next: Element, own: readonly Field[]): boolean {
-    const last = this.#surroundings.get(old)
-    const ownValues = valuesOf(own)
-    const served = withoutValues(next)
-    const isExplained = own.length > 0 && ownValues !== last?.ownValues && !last?.hasChanged
-    const expected = isExplained ? served : (last?.expected ?? withoutValues(old))
-    const hasChanged = served !== expected
-    this.#surroundings.set(old, { ownValues, expected, hasChanged })
-    return hasChanged
   }
 }
 
@@ -121,6 +97,17 @@ function changedFields(old: Element, next: Element): Change[] {
 
 const withoutValues = (element: Element): string =>
   markupOf(element).replace(/ (?:value|checked)="[^"]*"|<option[^>]*>[^<]*<\/option>\s*|(<textarea[^>]*>)[^<]*/g, '$1')
+
+/**
+ * Reports whether a form has other markup around its values, unless a script has made the same
+ * change, as for "Saved at 9:41". A response does not say whose write has caused a change.
+ */
+function hasNewSurroundings(old: Element, next: Element, live: Element): boolean {
+  const served = withoutValues(next)
+  // These attributes only show that htmx has seen an element.
+  const shown = withoutValues(live).replace(/ class=""| data-htmx-powered="\w*"/g, '')
+  return served !== withoutValues(old) && served !== shown
+}
 
 /** Reports whether a form has other options, unless a script has made the same change. */
 function hasNewChoices(old: Element, next: Element, live: Element): boolean {

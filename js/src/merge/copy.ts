@@ -1,4 +1,5 @@
-import { fieldsIn, HIDDEN } from './fields.js'
+import { fieldsIn, HIDDEN, TEXT, textOf } from './fields.js'
+import { isRecord, isRow, ROW } from './identity.js'
 import { scriptsIn } from './inline-scripts.js'
 import { undo } from './loading.js'
 import { changedAttributes, dropScripts, isContent } from './nodes.js'
@@ -73,6 +74,27 @@ export class Copy {
     const isTakenOut = (one: Element) => !this.twinOf(one).isConnected
     if ([twin, ...twin.querySelectorAll('*')].some(isDrawn)) return true
     return [...old.querySelectorAll('*')].some(isTakenOut) || this.takenFieldsIn(old).length > 0
+  }
+
+  /**
+   * Returns a script's version of a record of the copy, if there is one: its twin with other
+   * buttons, the element with its id, or the one element between its neighbours.
+   */
+  swappedFor(old: Element): Element | null {
+    const twin = this.twinOf(old)
+    if (twin.isConnected) {
+      // A column looks like a record, and a widget may page through the rows in it.
+      if (!isRow(old) && (!isRecord(old) || old.querySelector(ROW))) return null
+      const hasLost = [...old.querySelectorAll('button')].some((one) => !this.twinOf(one).isConnected)
+      return hasLost && [...twin.querySelectorAll('button')].some((one) => !this.of(one)) ? twin : null
+    }
+    // An empty element may be the place for a message, and a form may have come back rejected.
+    if (!isRecord(old) && (!textOf(old) || fieldsIn(old).some((field) => field.matches(TEXT)))) return null
+    if (old.id) return document.getElementById(old.id)
+    const { previousElementSibling: before, nextElementSibling: after, parentNode } = old
+    const next = before ? this.twinOf(before).nextElementSibling : this.twinOf(parentNode as Element).firstElementChild
+    const isInPlace = next?.nextElementSibling === (after && this.twinOf(after))
+    return isRecord(old) && isInPlace && !this.of(next) ? next : null
   }
 
   /** Returns the copy of a new node, which has a twin. Neither has a parent yet. */

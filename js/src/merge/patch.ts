@@ -96,15 +96,15 @@ export class Patch {
   }
 
   /**
-   * Reports whether a script has swapped a row after a write that somebody else has since undone.
-   * The server then sends what the copy has, and the page shows something else.
+   * Reports whether a script has swapped a record after a write that somebody else has since
+   * undone. The server then sends what the copy has, and the page shows something else.
    */
   #hasUndoneSwap(): boolean {
     const { copy, heirs } = this.#versions
     const stateOf = (row: Element) => [textOf(row), ...fieldsIn(row).filter(isShown).map(defaultValue)].join()
     const isShown = (field: Element) => !field.matches(HIDDEN)
-    return [...copy.root.querySelectorAll(`:is(${ROW})[id]`)].some((old) => {
-      const swapped = !copy.twinOf(old).isConnected && document.getElementById(old.id)
+    return [...copy.root.querySelectorAll(`${ROW},[id],[class]`)].some((old) => {
+      const swapped = copy.swappedFor(old)
       const next = swapped && !this.#work.isIn(swapped) && heirs.of(old)
       return next && markupOf(old) === markupOf(next) && stateOf(swapped) !== stateOf(next)
     })

@@ -1,5 +1,5 @@
 // Keeps a merge from changing what the user's hand is about to do.
-import { formOf } from '../merge/fields.js'
+import { type Field, formOf, HIDDEN } from '../merge/fields.js'
 import { innerMarksOf, isRecord, kindOf, marksOf } from '../merge/identity.js'
 import { cancel, on } from './events.js'
 import { writesEndAt } from './writes.js'
@@ -9,6 +9,8 @@ const OPEN =
   'dialog:modal,[aria-modal=true],[popover]:not([role=tooltip]),[aria-haspopup][aria-expanded=true],' +
   ':is(.dropdown-menu,.popover).show'
 const CONTROL = 'a,button,input,select,textarea,label,summary,tr,li'
+/** A hidden field with such a name changes although its record stays the same. */
+const TOKEN = /token|csrf|nonce|version/i
 /** A pointer that has moved within this time is on its way to something. */
 const AIM_MS = 1000
 /** A merge waits at most this long for such a pointer. */
@@ -26,6 +28,7 @@ interface Aim {
   /** The row, card or form around the control, if there is one. */
   readonly record: Element | undefined
   readonly marks: string
+  readonly hiddenValues: string
 }
 
 /** A point to which a merge has brought another record's control. */
@@ -75,12 +78,16 @@ export class Hand {
     return isAiming || this.#isPressed || [...document.querySelectorAll(OPEN)].some(isVisible)
   }
 
-  /** Runs a merge. If that puts another record under the pointer, an immediate click is void. */
+  /** Runs a visible merge. If it puts another record under the pointer, a quick click is void. */
   shield(merge: () => void): void {
     const pointer = this.#pointer
     const hovered = pointer && elementAt(pointer)
     const before = hovered && aimAt(hovered)
+    const focused = document.activeElement
+    const focusedValues = hiddenValuesOf(focused)
     merge()
+    // Enter would act on another record.
+    if (hiddenValuesOf(focused) !== focusedValues) (focused as HTMLElement).blur()
     // A browser sends no event to an element that has gone, so its tooltip would stay for good.
     if (hovered && !hovered.isConnected) {
       for (const type of ['mouseout', 'mouseleave']) hovered.dispatchEvent(new MouseEvent(type, { bubbles: true }))
@@ -114,13 +121,22 @@ function aimAt(element: Element | null): Aim | undefined {
   let around: Element | null = control
   while (around && !isRecord(around)) around = around.parentElement
   const record = around ?? formOf(control) ?? undefined
-  return { control, record, marks: (record ? innerMarksOf(record) : marksOf(control)).join() }
+  const marks = (record ? innerMarksOf(record) : marksOf(control)).join()
+  return { control, record, marks, hiddenValues: hiddenValuesOf(control) }
+}
+
+/** Returns the hidden values that a button sends. Any may name a record, as `task=5` does. */
+function hiddenValuesOf(control: Element | null): string {
+  const form = control?.matches('button,[type=submit]') ? formOf(control) : null
+  const fields = [...(form?.querySelectorAll<Field>(HIDDEN) ?? [])]
+  return fields.flatMap(({ name, value }) => (TOKEN.test(name) ? [] : value)).join()
 }
 
 function isOtherRecord(before: Aim, after: Aim): boolean {
-  if (after.control === before.control) return false
+  const sendsSame = after.hiddenValues === before.hiddenValues
+  if (after.control === before.control) return !sendsSame
   // A row is also replaced for a new status, and its controls then act as they did.
-  if (after.marks !== '' && after.marks === before.marks) return false
+  if (sendsSame && after.marks !== '' && after.marks === before.marks) return false
   if (after.record === before.record && after.record?.hasAttribute('id')) return false
   // The one card of a queue has no neighbour that would show it to be a record.
   return after.record !== undefined || kindOf(after.control) === kindOf(before.control)

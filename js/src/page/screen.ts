@@ -155,11 +155,13 @@ export class Screen {
     const { title } = this.#merge.latest.ownerDocument
     if (title !== this.#title) document.title = title
     this.#title = title
-    hand.shield(() => {
+    function merge(): void {
       const applied = plan.apply()
       listeners.noteMerge(applied)
       for (const element of applied.added) Object(globalThis).htmx?.process(element)
       if (plan.isVisible) announceMerge(applied.added)
-    })
+    }
+    if (plan.isVisible) hand.shield(merge)
+    else merge()
   }
 }

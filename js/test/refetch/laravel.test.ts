@@ -16,6 +16,7 @@ afterEach(() => {
 })
 
 const warningsAbout = (text: string) => vi.mocked(console.warn).mock.calls.filter(([line]) => line.includes(text))
+const notices = () => [...document.querySelectorAll('tidewire-notice')]
 
 /** Opens a page whose region has this content for each version of the rows. */
 async function openViews(wrapper: string, contentOf: (version: number) => string = String) {
@@ -65,6 +66,24 @@ describe.each([
     await pass(30_000)
     expect(location.reload).toHaveBeenCalled()
     expect(library.dialogs).toBe(0)
+  })
+
+  it('shows the notice while a reload waits for a box, and until a refresh succeeds', async () => {
+    const { site } = await open()
+    const before = notices()
+    const added = () => notices().filter((notice) => !before.includes(notice))
+    addField('<form><input id="field" type="checkbox" wire:model.live="done"></form>').click()
+    const { script } = site
+    site.script = () => ({ status: 409 })
+    await change(site)
+    expect(location.reload).not.toHaveBeenCalled()
+    expect(added().map(({ shadowRoot }) => shadowRoot?.querySelector('[part=text]')?.textContent)).toEqual([
+      'This page is no longer available.',
+    ])
+    site.script = script
+    site.change()
+    await pass(60_000)
+    expect(added()).toHaveLength(0)
   })
 
   it('repeats a refresh after status 502, without a dialog or a reload', async () => {

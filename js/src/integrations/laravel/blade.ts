@@ -6,10 +6,10 @@ import { hasUnsentInput, onEdit } from '../../merge/edits.js'
 import { textOf } from '../../merge/fields.js'
 import { meaningOf } from '../../merge/identity.js'
 import { announceMerge, Merge } from '../../merge/merge.js'
-import { Notice, offerFor } from '../../notice/notice.js'
+import { offerFor } from '../../notice/notice.js'
 import type { Answer } from '../../refetch/answers.js'
 import { createTimer } from '../../util/timer.js'
-import { COMPONENT, HEADERS, isLost, REGION, reloadPage } from './refresh.js'
+import { COMPONENT, HEADERS, isLost, PageNotice, REGION } from './refresh.js'
 
 /** Reports whether a region is Blade's own. An inner region is merged with the outer one. */
 export function isBladeRegion(region: Element): boolean {
@@ -33,11 +33,11 @@ interface Shown {
 
 /** The regions of a page that are outside Livewire's components. */
 export class BladeRegions {
+  /** Livewire's components share this notice. */
+  readonly notice = new PageNotice(() => regionsOf(document).some((region) => this.adopt(region).merge.hasInput()))
+
   readonly #shown = new WeakMap<Element, Shown>()
-  readonly #notice = new Notice(() => regionsOf(document).some((region) => this.adopt(region).merge.hasInput()))
   readonly #rest = createTimer()
-  /** Whether the application refuses the page, and the reload waits. */
-  #isLost = false
   /** The regions that the page had when the notice was last decided. */
   #judged: readonly Element[] = []
 
@@ -58,9 +58,12 @@ export class BladeRegions {
 
   /** Removes the notice if a visit has replaced the regions that it was about. */
   noteVisit(): void {
-    if (this.#judged.some((region) => region.isConnected)) return
-    this.#isLost = false
-    this.#notice.clear()
+    if (this.#judged.some((region) => region.isConnected)) {
+      this.notice.update()
+      return
+    }
+    this.notice.offer(undefined)
+    this.notice.noteServed(document)
   }
 
   /** Returns the visible text of the server's last version of a region. */
@@ -76,9 +79,9 @@ export class BladeRegions {
     const page = new DOMParser().parseFromString(await response.text(), 'text/html')
     if (location.href !== address) return undefined
     if (response.redirected || isLost(response.status)) {
-      this.#isLost = !reloadPage()
+      this.notice.reloadFor(document)
     } else if (response.ok) {
-      this.#isLost = false
+      this.notice.noteServed(document)
       this.#receive(regionsOf(page), requestedAt)
     }
     this.#update()
@@ -113,8 +116,7 @@ export class BladeRegions {
       const { conflicts } = this.adopt(region)
       return conflicts ? [conflicts] : []
     })
-    if (this.#isLost) this.#notice.offer({ reason: 'unavailable' })
-    else this.#notice.offer(behind.length ? offerFor(behind.flat()) : undefined)
+    this.notice.offer(behind.length ? offerFor(behind.flat()) : undefined)
   }
 
   #show(region: Element): void {

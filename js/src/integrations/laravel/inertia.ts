@@ -4,7 +4,7 @@ import { type Answer, toJson } from '../../refetch/answers.js'
 import type { SignalSource } from '../../refetch/refresher.js'
 import { whenChanged } from '../../refetch/when-changed.js'
 import { ComponentProps, type InertiaPage, urlOf } from './inertia-page.js'
-import { HEADERS, isLost, type LaravelOptions, LIVE, reloadPage } from './refresh.js'
+import { HEADERS, isLost, type LaravelOptions, LIVE, PageNotice } from './refresh.js'
 import { outlastSession } from './session.js'
 
 /** The parts of Inertia's router that {@link keepInertiaFresh} uses. */
@@ -41,6 +41,8 @@ class InertiaPages {
   readonly #options: LaravelOptions
   readonly #components = new Map<string, ComponentProps>()
   #page: InertiaPage | undefined
+  /** It is created when first needed, because a server that renders the page has no document. */
+  #notice: PageNotice | undefined
   #reload: Reload | undefined
   /** Whether a page without validation errors has arrived since a visit last began or ended. */
   #hasSucceeded = false
@@ -95,6 +97,7 @@ class InertiaPages {
 
   #follow(page: InertiaPage): void {
     this.#page = page
+    this.#notice?.noteServed(document)
     const { tidewire: _, ...data } = page.props
     const ticket = this.#propsOf(page).show(page)
     this.#stop()
@@ -113,8 +116,11 @@ class InertiaPages {
   #start(resolve: (answer: Answer | undefined) => void): void {
     const shown = this.#page as InertiaPage
     const { only } = this.#propsOf(shown)
-    function fail({ status, headers }: Failure): false {
-      if (isLost(status)) reloadPage()
+    const fail = ({ status, headers }: Failure): false => {
+      if (isLost(status)) {
+        this.#notice ??= new PageNotice()
+        this.#notice.reloadFor(document)
+      }
       resolve({ status, headers: new Headers(headers) })
       // The refresh is repeated, so the user needs no dialog.
       return false

@@ -10,7 +10,7 @@ import { reportMistake } from '../../util/development.js'
 import { islandOf, skippedIslands } from './islands.js'
 import { bindingsOf } from './livewire-input.js'
 import { send, type Target, wireOf } from './livewire-request.js'
-import { COMPONENT, isLost, REGION, reloadPage } from './refresh.js'
+import { COMPONENT, isLost, type PageNotice, REGION } from './refresh.js'
 
 /** Livewire 4 refuses a request with over 200 components. */
 const BATCH = 100
@@ -35,10 +35,12 @@ type Refresh = () => Promise<Answer | undefined>
 export class LivewireParts {
   readonly #refreshes = new WeakMap<Node, Refresh>()
   readonly #pay: () => void
+  readonly #notice: PageNotice
 
   /** `pay` charges the page's budget for each request after the first one of a refresh. */
-  constructor(pay: () => void) {
+  constructor(pay: () => void, notice: PageNotice) {
     this.#pay = pay
+    this.#notice = notice
   }
 
   /** Returns the refresh for the regions of a part. Nested parts share that of the outermost. */
@@ -55,8 +57,9 @@ export class LivewireParts {
     const before = ticketsOf(part)
     const dataBefore = new Map([part, ...innerParts(part)].map(({ component }) => [component, dataOf(component)]))
     const failure = await send([part])
-    if (failure && isLost(failure.status)) reloadPage()
+    if (failure && isLost(failure.status)) this.#notice.reloadFor(part.node)
     if (failure) return failure
+    this.#notice.noteServed(part.node)
     nameWhatStays(part, before)
     const inner = innerParts(part)
     for (let index = 0; index < inner.length; index += BATCH) {

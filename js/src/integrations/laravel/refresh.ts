@@ -1,5 +1,6 @@
 // What the refreshes of Blade, Livewire and Inertia have in common.
 import { hasUnsentInput } from '../../merge/edits.js'
+import { Notice, type Offer } from '../../notice/notice.js'
 import type { WhenChangedOptions } from '../../refetch/when-changed.js'
 import { reportMistake } from '../../util/development.js'
 
@@ -28,7 +29,7 @@ export const isLost = (status: number): boolean => [401, 403, 404, 409, 410, 419
  * Reloads the page, and reports whether it has. It does not if that would discard unsent input, and
  * the next refresh then tries again.
  */
-export function reloadPage(): boolean {
+function reloadPage(): boolean {
   const [load] = performance.getEntriesByType('navigation') as PerformanceNavigationTiming[]
   if (load?.type === 'reload' && performance.now() < RELOAD_MS) return false
   if (hasUnsentInput(document)) {
@@ -37,4 +38,41 @@ export function reloadPage(): boolean {
   }
   location.reload()
   return true
+}
+
+/** The one notice of a page. A reload that waits comes before any other offer. */
+export class PageNotice {
+  readonly #notice: Notice
+  /** The parts of the page whose last refresh the application has rejected. */
+  readonly #lost = new Set<Node>()
+  #offer: Offer | undefined
+
+  /** `hasInput` reports input that no event has announced, such as that of a rejected form. */
+  constructor(hasInput = () => false) {
+    this.#notice = new Notice(() => hasInput() || hasUnsentInput(document))
+  }
+
+  /** Reloads the page because a part's refresh was rejected, or else shows the notice. */
+  reloadFor(part: Node): void {
+    if (!reloadPage()) this.#lost.add(part)
+    this.update()
+  }
+
+  /** Notes that the application serves a part again. */
+  noteServed(part: Node): void {
+    this.#lost.delete(part)
+    this.update()
+  }
+
+  /** Shows what the page lacks. Without an offer, it lacks nothing. */
+  offer(offer: Offer | undefined): void {
+    this.#offer = offer
+    this.update()
+  }
+
+  /** Shows what applies to the parts that the page still has. */
+  update(): void {
+    for (const part of this.#lost) if (!part.isConnected) this.#lost.delete(part)
+    this.#notice.offer(this.#lost.size ? { reason: 'unavailable' } : this.#offer)
+  }
 }

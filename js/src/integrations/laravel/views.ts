@@ -20,7 +20,7 @@ export function keepViewsFresh(source: SignalSource, options: LaravelOptions = {
   outlastSession(source)
   watchEdits()
   const blade = new BladeRegions()
-  const livewire = new LivewireParts(() => refresherOf(source).budget.spend())
+  const livewire = new LivewireParts(() => refresherOf(source).budget.spend(), blade.notice)
   const waits = new Map<Node, Wait>()
 
   function follow(owner: Node, regions: readonly Element[]): Wait {
