@@ -269,6 +269,7 @@ export function createConnection(options: ConnectionOptions, handler: Connection
 
   function welcome(frame: Welcome): void {
     heartbeat._answered()
+    self.spreadMs = frame.spreadMs
     if (goodSince) return // the answer to a heartbeat
     timer._clear()
     headStartTimer._clear()

@@ -27,6 +27,8 @@ export interface Connection {
 
   /** The first welcome of the latest connection, which says what the server supports. */
   readonly welcome: Welcome | undefined
+  /** {@link Welcome.spreadMs} of the latest welcome, which may have answered a heartbeat. */
+  readonly spreadMs?: number | undefined
   /** Whether the server can end kept results. Such a server also has `reach` and `rebase`. */
   readonly supportsSpare: boolean
   /** Whether the server looks up writes. Undefined before the first connection. */

@@ -4,6 +4,7 @@
  * Why the notice shows:
  *
  * - `changed`: the page lacks a change.
+ * - `delayed`: the backend has had no time to refresh the page for 30 s.
  * - `field`: a field of the user's form has a new value on the server.
  * - `deployed`: the application has a new version.
  * - `unavailable`: the application no longer serves the page to this user.
@@ -11,13 +12,14 @@
  * - `moved`: a click was void, because another record had just moved under the pointer.
  * - `unbound`: a click was refused, because its new control lacks a listener.
  */
-export type Reason = 'changed' | 'field' | 'deployed' | 'unavailable' | 'held' | 'moved' | 'unbound'
+export type Reason = 'changed' | 'delayed' | 'field' | 'deployed' | 'unavailable' | 'held' | 'moved' | 'unbound'
 
 /** The text for each reason, and for each button. */
 export type Texts = Readonly<Record<Reason | 'refresh' | 'discard' | 'close', string>>
 
 const ENGLISH: Texts = {
   changed: 'This page has changed.',
+  delayed: 'This page may be out of date.',
   field: 'A field has a new value:',
   deployed: 'A new version is available.',
   unavailable: 'This page is no longer available.',
@@ -32,6 +34,7 @@ const ENGLISH: Texts = {
 const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   es: {
     changed: 'Esta página ha cambiado.',
+    delayed: 'Esta página puede estar desactualizada.',
     field: 'Un campo tiene un nuevo valor:',
     deployed: 'Hay una nueva versión disponible.',
     unavailable: 'Esta página ya no está disponible.',
@@ -44,6 +47,7 @@ const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   },
   fr: {
     changed: 'Cette page a changé.',
+    delayed: 'Cette page n’est peut-être plus à jour.',
     field: 'Un champ a une nouvelle valeur :',
     deployed: 'Une nouvelle version est disponible.',
     unavailable: 'Cette page n’est plus disponible.',
@@ -56,6 +60,7 @@ const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   },
   de: {
     changed: 'Diese Seite hat sich geändert.',
+    delayed: 'Diese Seite ist möglicherweise nicht mehr aktuell.',
     field: 'Ein Feld hat einen neuen Wert:',
     deployed: 'Eine neue Version ist verfügbar.',
     unavailable: 'Diese Seite ist nicht mehr verfügbar.',
@@ -68,6 +73,7 @@ const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   },
   pt: {
     changed: 'Esta página mudou.',
+    delayed: 'Esta página pode estar desatualizada.',
     field: 'Um campo tem um novo valor:',
     deployed: 'Há uma nova versão disponível.',
     unavailable: 'Esta página não está mais disponível.',
@@ -80,6 +86,7 @@ const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   },
   ja: {
     changed: 'このページは変更されました。',
+    delayed: 'このページは最新ではない可能性があります。',
     field: '項目の値が変更されました：',
     deployed: '新しいバージョンがあります。',
     unavailable: 'このページは利用できなくなりました。',

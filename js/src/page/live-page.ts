@@ -59,6 +59,7 @@ export class LivePage implements Subject {
   #address = addressNow()
   #refresh: Refresh | undefined
   #state: RefreshState | undefined
+  #isOverdue = false
   #end: End | undefined
 
   constructor(refresher: Refresher, ticket: string, merge: Merge, { hand, listeners, notice }: Tab) {
@@ -136,6 +137,12 @@ export class LivePage implements Subject {
     this.#report()
   }
 
+  onOverdue(isOverdue: boolean): void {
+    if (isOverdue === this.#isOverdue) return
+    this.#isOverdue = isOverdue
+    this.#report()
+  }
+
   #receive({ request, reason, address, startedAt, after }: Refresh): void {
     const { status, responseURL, responseXML: page } = request
     const get = (name: string) => request.getResponseHeader(name)
@@ -187,7 +194,8 @@ export class LivePage implements Subject {
   }
 
   #report(): void {
-    const offer = this.#end ? this.#end.offer : this.#screen.offer
+    const delayed: Offer | undefined = this.#isOverdue ? { reason: 'delayed' } : undefined
+    const offer = this.#end ? this.#end.offer : (this.#screen.offer ?? delayed)
     const ongoing = this.#screen.isWaiting ? 'waiting' : this.#state
     const state = this.#end?.state ?? (offer ? 'outdated' : ongoing)
     const { dataset } = document.documentElement

@@ -77,6 +77,16 @@ export interface TicketFrame {
   readonly ticket: string
   /** The `at` of the latest `changed` from before the ticket's request began. */
   readonly after?: string | undefined
+  /** For how long the page itself has delayed that request after its signal. */
+  readonly heldMs?: number | undefined
+  /** The page is out of sight. It repeats the frame with the same `sid` when that changes. */
+  readonly hidden?: true | undefined
+}
+
+/** A ticket is due, and waits for its turn. Any frame with its `sid` would end it. */
+export interface QueuedFrame {
+  readonly type: 'queued'
+  readonly for: string
 }
 
 /** Rows behind a ticket have changed. Only `tidewire/refetch` asks for this frame. */
@@ -193,6 +203,8 @@ export interface Welcome {
   readonly streams?: boolean
   /** The server takes a {@link TicketFrame}. */
   readonly tickets?: boolean
+  /** The time over which the server's pages must spread their unsignalled refetches. */
+  readonly spreadMs?: number
   /** The relay of a shared connection passes tickets on. It adds this itself. */
   readonly relaysTickets?: boolean
   /** The server identifies clients without a token by their cookies. */

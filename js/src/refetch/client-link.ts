@@ -14,11 +14,13 @@ export function linkThrough({ _context: context, _hub: hub }: LinkedClient, rece
     get isConnected() {
       return Boolean(connection.connected)
     },
+    get spreadMs() {
+      return connection.spreadMs ?? 0
+    },
     hold: () => hub.attach(subscriber),
     release: () => hub.detach(subscriber),
-    subscribe(ticket) {
+    subscribe(ticket, sid = context.nextId()) {
       const { welcome, queue, state } = connection
-      const sid = context.nextId()
       const giveUp = () => receiver.giveUp(ticket.ticket)
       // The worker that tabs share may be of an earlier release, as long as one of its tabs is
       // open.

@@ -7,9 +7,11 @@ import type { Signal, Signals, Ticket } from './signals.js'
 export const INTERVAL_MS = 1000
 /** Signals of one commit arrive within this time. */
 export const GATHER_MS = 20
-/** The greatest age of data without a working ticket, and with one. */
+/** The greatest age of data without a working ticket, and with one, if the backend keeps up. */
 const POLL_MS = 30_000
 const MAX_TRUST_MS = 300_000
+/** The server has forgotten a signal after this time. */
+const MAX_HELD_MS = 60_000
 /** One check may have coincided with a change whose signal was on its way. */
 const MISSES_TO_DISTRUST = 2
 
@@ -17,9 +19,10 @@ const MISSES_TO_DISTRUST = 2
  * How a shown query stays current:
  *
  * - `live`: it refetches when its rows change.
- * - `polled`: it has no working ticket, and refetches every 30 s.
- * - `paused`: a refetch waits for unsent text, for the page's budget of requests, or after status
- *   401.
+ * - `polled`: it has no working ticket, and refetches every 30 s, or less often if the backend
+ *   could not serve that.
+ * - `paused`: a refetch waits for unsent text, for the page's budget of requests, after status 401,
+ *   or has waited 30 s for its turn.
  */
 export type RefreshState = 'live' | 'polled' | 'paused'
 
@@ -55,6 +58,8 @@ export interface Subject {
   /** Starts one request. It calls `began` of each follower whose data that will bring. */
   refetch(reason: Reason): void
   onState(state: RefreshState): void
+  /** Is told whether a busy backend has kept the data in doubt for 30 s. */
+  onOverdue?(isOverdue: boolean): void
 }
 
 /** Tells the developer once why a query is polled. */
@@ -81,6 +86,10 @@ export interface Page {
  * trusted for a time, since it may miss something, such as a read through a pool that is not
  * traced. The query is then checked, while its tickets stay subscribed. Trust begins at 30 s,
  * doubles with each check that finds nothing new, and begins again after one that does.
+ *
+ * The server paces signals, but not polls, checks and retries. It says over which time its pages
+ * must spread those. If 2,000 pages take the backend 200 s, each polls at a random moment within
+ * 200 s of an outage's start, and then every 200 s.
  */
 export class Follower {
   readonly subject: Subject
@@ -104,6 +113,16 @@ export class Follower {
   #activity = 0
   /** Timers run for this share of their time, which spreads pages and leaves time to respond. */
   #share = 1
+  /** It is between 0 and 1, and gives the query its place in the server's spread. */
+  #place = 0
+  /** The longest spread since the last fetch. A shorter one would make many pages due at once. */
+  #longestSpreadMs = 0
+  /** The last time at which the data is known to have been current, unless a ticket was working. */
+  #currentAt = 0
+  /** Whether the server has said that the query waits for its turn, since it last got data. */
+  #isQueued = false
+  /** For how long the page has delayed the refetch in progress after its signal. */
+  #heldMs: number | undefined
   #trustMs: number
   /** Checks in a row that have found a change without a signal. */
   #misses = 0
@@ -127,6 +146,13 @@ export class Follower {
   get due(): Due | undefined {
     const due = this.#running ? undefined : (this.#outdated ?? this.#timed())
     return due && { ...due, at: this.subject.startAt(Math.max(due.at, this.#refetchedAt + this.#intervalMs)) }
+  }
+
+  /** When the data will have been in doubt for 30 s because the backend is busy, or Infinity. */
+  get overdueAt(): number {
+    if (this.#isQueued) return this.#currentAt + POLL_MS
+    if (this.#periodMs === POLL_MS || this.#activeState() !== 'polled') return Infinity
+    return Math.max(this.#currentAt, this.#page.signals.lostAt) + POLL_MS
   }
 
   /** Subscribes to the tickets, and lets the query refetch. */
@@ -154,6 +180,8 @@ export class Follower {
   began(reason: Reason): void {
     this.#running = this.#outdated ?? { reason, at: 0 }
     this.#refetchedAt = performance.now()
+    const heldMs = Math.round(Math.min(this.#refetchedAt - this.#running.at, MAX_HELD_MS))
+    this.#heldMs = this.#running.reason === 'signal' && heldMs > 0 ? heldMs : undefined
     // A query that is polled anyway has no reason to hurry after a failure.
     if (this.#running.reason === 'poll') this.#failures = Infinity
     if (this.#running.reason === 'check') this.#failures = 0
@@ -176,8 +204,18 @@ export class Follower {
     this.#outdated = undefined
     this.#endedAt = endedAt
     this.#share = 0.82 + 0.13 * Math.random()
+    this.#place = Math.random()
+    this.#longestSpreadMs = 0
     this.#activity = this.#page.activity
-    this.#follow(coverage, tickets)
+    if (coverage !== 'failed') {
+      this.#currentAt = endedAt
+      this.#isQueued = false
+    }
+    this.#follow(
+      coverage,
+      tickets.map((ticket) => ({ ...ticket, heldMs: this.#heldMs })),
+    )
+    this.#heldMs = undefined
     if (coverage === 'failed' && wasOutdated) this.#retry(endedAt)
   }
 
@@ -191,13 +229,17 @@ export class Follower {
   forget(): void {
     this.#running = undefined
     this.#outdated = undefined
+    this.#isQueued = false
     this.#follow(undefined, [])
   }
 
   /** Updates the state. `isHeld` says that a refetch is due, and has to wait. */
   report(isHeld: boolean): void {
     if (!this.#coverage) return
-    const state = isHeld ? 'paused' : this.#activeState()
+    this.#longestSpreadMs = this.#spreadMs
+    const isOverdue = this.overdueAt <= performance.now()
+    this.subject.onOverdue?.(isOverdue)
+    const state = isHeld || (isOverdue && this.#isQueued) ? 'paused' : this.#activeState()
     if (state === this.#state) return
     this.#state = state
     this.subject.onState(state)
@@ -213,18 +255,30 @@ export class Follower {
     return this.#coverage === 'unauthorized' && this.#activity === this.#page.activity
   }
 
+  get #spreadMs(): number {
+    return Math.max(this.#longestSpreadMs, this.#page.signals.spreadMs)
+  }
+
+  /** The time between two polls, and the least between two checks. */
+  get #periodMs(): number {
+    return Math.max(POLL_MS, this.#spreadMs)
+  }
+
   /** Returns the next poll or check. */
   #timed(): Due | undefined {
     if (!this.#coverage || this.#isSignedOut || !this.subject.isRepeatable) return undefined
     const { signals, budget } = this.#page
-    const after = (ms: number) => this.#endedAt + this.#share * ms
+    const after = (ms: number) => this.#endedAt + this.#share * Math.max(ms, this.#periodMs)
     if (this.#coverage !== 'complete') return { reason: 'poll', at: after(POLL_MS) }
     // A check is only a precaution, so it leaves the budget to signals for as long as it can.
     const at = Math.min(Math.max(after(this.#trustMs), budget.spareAt), after(MAX_TRUST_MS))
-    if (signals.isConnected) return { reason: 'check', at }
-    // The data was current for as long as the connection lasted.
-    const heardMs = Math.max(0, signals.lostAt - this.#endedAt)
-    return { reason: 'poll', at: Math.min(at, after(POLL_MS) + heardMs) }
+    if (signals.isConnected) return this.#isQueued ? undefined : { reason: 'check', at }
+    if (signals.lostAt < this.#endedAt) return { reason: 'poll', at: after(POLL_MS) }
+    // The data was current until the loss, which all pages share. So each has its own first delay.
+    const latestMs = this.#share * this.#periodMs
+    const delayMs = latestMs - this.#place * Math.min(this.#spreadMs, latestMs)
+    // A check that has waited for the page's turn is overdue on all such pages.
+    return { reason: 'poll', at: Math.min(this.#isQueued ? Infinity : at, signals.lostAt + delayMs) }
   }
 
   /** Adjusts the trust to what a refetch has found. */
@@ -270,7 +324,13 @@ export class Follower {
   }
 
   #signalled(signal: Signal): void {
-    if (signal.kind === 'unavailable') {
+    if (!this.#isQueued) {
+      const since = signal.kind === 'queued' ? signal.since : performance.now()
+      this.#currentAt = Math.max(this.#currentAt, since)
+    }
+    if (signal.kind === 'queued') {
+      this.#isQueued = true
+    } else if (signal.kind === 'unavailable') {
       if (!this.#outdated) this.#retry(performance.now())
       inDevelopment(() => explain(this.subject, "Tidewire cannot serve its ticket; see the backend's log"))
     } else {
@@ -284,9 +344,13 @@ export class Follower {
     this.#page.wake()
   }
 
-  /** Plans a refetch after 1 s, doubling with each failure until the query is polled. */
+  /**
+   * Plans a refetch after 1 s, doubling with each failure until the query is polled. All pages may
+   * have failed together, so it also waits for its place in the spread.
+   */
   #retry(since: number): void {
-    const delayMs = Math.min(this.#share * POLL_MS, INTERVAL_MS * 2 ** this.#failures)
+    const backoffMs = INTERVAL_MS * 2 ** this.#failures
+    const delayMs = Math.min(this.#share * this.#periodMs, backoffMs + this.#place * this.#spreadMs)
     this.#failures++
     this.#outdated = { reason: 'retry', at: since + delayMs }
   }

@@ -101,10 +101,13 @@ export class Refresher implements Page {
   #listen(): () => void {
     const resume = () => this.noteActivity()
     const stopWaking = onWake(resume)
+    const tellVisibility = () => this.signals.tellVisibility()
     globalThis.addEventListener?.('focus', resume)
+    globalThis.document?.addEventListener('visibilitychange', tellVisibility)
     return () => {
       stopWaking()
       globalThis.removeEventListener?.('focus', resume)
+      globalThis.document?.removeEventListener('visibilitychange', tellVisibility)
     }
   }
 
@@ -129,6 +132,7 @@ export class Refresher implements Page {
     }
     for (const follower of this.#shown) {
       if (!held.has(follower)) nextAt = Math.min(nextAt, dueAt(follower))
+      if (follower.overdueAt > now) nextAt = Math.min(nextAt, follower.overdueAt)
       follower.report(held.has(follower))
     }
     if (nextAt < Infinity && this.#shown.size) this.#later._set(Math.ceil(nextAt - now), () => this.#run())

@@ -1,26 +1,49 @@
-import type { ChangedFrame, ServerFrame, TicketFrame } from '../protocol/frames.js'
+import type { ChangedFrame, QueuedFrame, ServerFrame, TicketFrame } from '../protocol/frames.js'
+import { isHidden } from '../util/platform.js'
 
 /** The ticket of a response whose statements the backend could not register. */
 export const NO_TICKET = 'none'
+/** A ticket that is queued this soon after a reconnect may have been due since the loss. */
+const RESUME_MS = 5000
 
 /** A response's ticket, with the latest signal from before its request began. */
 export interface Ticket {
   readonly ticket: string
   readonly after?: string | undefined
+  readonly heldMs?: number | undefined
 }
 
-/** Why a wait has ended: rows have changed, or the server cannot tell whether they do. */
+/**
+ * What the server says about a ticket:
+ *
+ * - `changed`: its rows have changed. That ends the wait.
+ * - `unavailable`: the server cannot tell whether they do. That ends it too.
+ * - `queued`: they may have changed since a time, and `changed` will come at the page's turn.
+ */
 export type Signal =
-  { readonly kind: 'changed'; readonly cause?: string | undefined } | { readonly kind: 'unavailable' }
+  | { readonly kind: 'changed'; readonly cause?: string | undefined }
+  | { readonly kind: 'unavailable' }
+  | { readonly kind: 'queued'; readonly since: number }
+
+/** What a {@link Link} receives. */
+export type LinkFrame = ServerFrame | ChangedFrame | QueuedFrame
 
 /** A connection to Tidewire that carries subscriptions to tickets. */
 export interface Link {
   readonly isConnected: boolean
+  /** The time that the backend needs for one request of each page, as the server has last said. */
+  readonly spreadMs: number
   /** Connects, and stays connected until `release`. */
   hold(): void
   release(): void
-  /** Subscribes on the current connection. Returns the sid, and a function that unsubscribes. */
-  subscribe(ticket: Omit<TicketFrame, 'type' | 'sid'>): { readonly sid: string; readonly cancel: () => void }
+  /**
+   * Subscribes on the current connection, or repeats the subscription with a sid. Returns the sid,
+   * and a function that unsubscribes.
+   */
+  subscribe(
+    ticket: Omit<TicketFrame, 'type' | 'sid'>,
+    sid?: string,
+  ): { readonly sid: string; readonly cancel: () => void }
 }
 
 /** What a {@link Link} reports to. */
@@ -30,7 +53,7 @@ export interface Receiver {
   onConnect(): void
   /** `heardAt` is the last time at which the connection is known to have worked. */
   onDisconnect(heardAt?: number): void
-  onFrame(frame: ServerFrame | ChangedFrame): void
+  onFrame(frame: LinkFrame): void
   /** Tells the receiver, once the current call has returned, that a ticket cannot be served. */
   giveUp(ticket: string): void
 }
@@ -55,6 +78,7 @@ export class Signals implements Receiver {
   readonly #link: Link
   readonly #onChange: () => void
   readonly #waits = new Map<string, Wait>()
+  #connectedAt = 0
 
   /** `onChange` is called when the link connects or disconnects. */
   constructor(open: (receiver: Receiver) => Link, onChange: () => void) {
@@ -66,11 +90,15 @@ export class Signals implements Receiver {
     return this.#link.isConnected
   }
 
+  get spreadMs(): number {
+    return this.#link.spreadMs
+  }
+
   get newest(): string | undefined {
     return [...this.#waits.keys()].filter((ticket) => ticket !== NO_TICKET).pop()
   }
 
-  /** Calls the listener once, and not before this returns. The result cancels the wait. */
+  /** Calls the listener with each signal, and not before this returns. The result cancels the wait. */
   wait(ticket: Ticket, listener: (signal: Signal) => void): () => void {
     const wait = this.#waits.get(ticket.ticket) ?? this.#begin(ticket)
     wait.listeners.add(listener)
@@ -82,7 +110,15 @@ export class Signals implements Receiver {
     }
   }
 
+  /** Tells the server whether the page is hidden. It then keeps no time of the backend for it. */
+  tellVisibility(): void {
+    for (const { ticket, subscription } of this.#waits.values()) {
+      if (subscription) this.#send(ticket, subscription.sid)
+    }
+  }
+
   onConnect(): void {
+    this.#connectedAt = performance.now()
     for (const wait of this.#waits.values()) this.#subscribe(wait)
     this.#onChange()
   }
@@ -94,10 +130,16 @@ export class Signals implements Receiver {
     this.#onChange()
   }
 
-  onFrame(frame: ServerFrame | ChangedFrame): void {
+  onFrame(frame: LinkFrame): void {
+    if (frame.type === 'queued') {
+      const now = performance.now()
+      const since = now - this.#connectedAt < RESUME_MS ? this.lostAt : now
+      for (const listener of this.#waitOf(frame.for)?.listeners ?? []) listener({ kind: 'queued', since })
+      return
+    }
     if (frame.type !== 'changed' && frame.type !== 'refused' && frame.type !== 'unsubscribed') return
     // The answers to an `unsubscribe` find no wait.
-    const wait = [...this.#waits.values()].find(({ subscription }) => subscription && subscription.sid === frame.sid)
+    const wait = this.#waitOf(frame.sid)
     if (frame.type !== 'changed') {
       this.#end(wait, { kind: 'unavailable' })
       return
@@ -111,6 +153,10 @@ export class Signals implements Receiver {
     queueMicrotask(() => this.#end(this.#waits.get(ticket), { kind: 'unavailable' }))
   }
 
+  #waitOf(sid: string | undefined): Wait | undefined {
+    return [...this.#waits.values()].find(({ subscription }) => subscription && subscription.sid === sid)
+  }
+
   #begin(ticket: Ticket): Wait {
     const wait: Wait = { ticket, listeners: new Set() }
     this.#waits.set(ticket.ticket, wait)
@@ -121,7 +167,11 @@ export class Signals implements Receiver {
   }
 
   #subscribe(wait: Wait): void {
-    if (wait.ticket.ticket !== NO_TICKET) wait.subscription ??= this.#link.subscribe(wait.ticket)
+    if (wait.ticket.ticket !== NO_TICKET) wait.subscription ??= this.#send(wait.ticket)
+  }
+
+  #send(ticket: Ticket, sid?: string): ReturnType<Link['subscribe']> {
+    return this.#link.subscribe({ ...ticket, hidden: isHidden() || undefined }, sid)
   }
 
   #end(wait: Wait | undefined, signal: Signal): void {

@@ -1,9 +1,9 @@
 import { createHeartbeat } from '../connection/heartbeat.js'
-import { type ChangedFrame, type ServerFrame, SUBPROTOCOL, type TicketFrame } from '../protocol/frames.js'
+import { SUBPROTOCOL, type TicketFrame, type Welcome } from '../protocol/frames.js'
 import { createBackoff } from '../util/backoff.js'
 import { isHidden, onWake } from '../util/platform.js'
 import { createTimer } from '../util/timer.js'
-import type { Link, Receiver } from './signals.js'
+import type { Link, LinkFrame, Receiver } from './signals.js'
 
 /** The interval of heartbeats until the server names its own. A dial may take three of them. */
 const DIALLING_MS = 5000
@@ -25,6 +25,7 @@ export function socketUrl(address: string | URL): string {
 export class TicketSocket implements Link {
   /** Whether the server has said welcome on the current socket. */
   isConnected = false
+  spreadMs = 0
 
   readonly #url: string
   readonly #receiver: Receiver
@@ -57,11 +58,14 @@ export class TicketSocket implements Link {
     if (this.#socket) this.#linger._set(LINGER_MS, () => this.#close())
   }
 
-  subscribe(ticket: Omit<TicketFrame, 'type' | 'sid'>): ReturnType<Link['subscribe']> {
-    this.#lastSid++
-    const sid = String(this.#lastSid)
+  subscribe(ticket: Omit<TicketFrame, 'type' | 'sid'>, sid = this.#nextSid()): ReturnType<Link['subscribe']> {
     this.#send({ type: 'subscribe', sid, ...ticket })
     return { sid, cancel: () => this.#send({ type: 'unsubscribe', sid }) }
+  }
+
+  #nextSid(): string {
+    this.#lastSid++
+    return String(this.#lastSid)
   }
 
   #dial(): void {
@@ -82,16 +86,17 @@ export class TicketSocket implements Link {
   }
 
   /** `presented` is the ticket with which the socket was opened. */
-  #handle(frame: ServerFrame | ChangedFrame, presented: string): void {
+  #handle(frame: LinkFrame, presented: string): void {
     this.#heardAt = performance.now()
     this.#heartbeat._heard()
-    if (frame.type === 'welcome') this.#welcome(frame.heartbeatMs)
+    if (frame.type === 'welcome') this.#welcome(frame)
     // The server cannot read that ticket. The refetch will bring another for the next dial.
     else if (frame.type === 'refused' && !this.isConnected) this.#receiver.giveUp(presented)
     else this.#receiver.onFrame(frame)
   }
 
-  #welcome(heartbeatMs = DIALLING_MS): void {
+  #welcome({ heartbeatMs = DIALLING_MS, spreadMs = 0 }: Welcome): void {
+    this.spreadMs = spreadMs
     if (this.isConnected) {
       // Only a connection that has lasted until a heartbeat ends the back-off.
       this.#backoff._failures = 0

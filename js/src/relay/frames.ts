@@ -6,6 +6,7 @@ import type * as wire from '../protocol/frames.js'
 export interface Frame {
   readonly type: string
   readonly sid?: unknown
+  readonly for?: unknown
   readonly channel?: unknown
   readonly code?: unknown
   readonly standby?: unknown

@@ -17,9 +17,11 @@ export class Tickets {
     this.#connection = connection
   }
 
+  /** Subscribes, or repeats a subscription of the page. */
   subscribe(page: Page, frame: TicketFrame): void {
     this.#lastSid++
-    const sid = `t${this.#lastSid}`
+    const [known] = [...this.#owners].find(([, owner]) => owner.page === page && owner.sid === frame.sid) ?? []
+    const sid = known ?? `t${this.#lastSid}`
     this.#owners.set(sid, { page, sid: frame.sid })
     this.#connection.send({ ...frame, sid })
   }
@@ -33,8 +35,13 @@ export class Tickets {
     }
   }
 
-  /** Handles a frame if it ends a subscription to a ticket, and reports whether it does. */
+  /** Handles a frame if it is about a subscription to a ticket, and reports whether it is. */
   handle(frame: Frame): boolean {
+    if (frame.type === 'queued') {
+      const owner = this.#owners.get(frame.for)
+      owner?.page._tell({ ...frame, for: owner.sid })
+      return true
+    }
     const owner = this.#owners.get(frame.sid)
     if (!owner) return frame.type === 'changed'
     this.#owners.delete(frame.sid)
