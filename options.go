@@ -253,9 +253,9 @@ type Limits struct {
 	// MutationBytes bounds the rows that the lists of one mutation return. Beyond it the mutation
 	// is rejected. Zero means 32 MiB.
 	MutationBytes int
-	// SignalsPerSecond bounds the refetches that this node causes through live endpoints, with an
-	// equal burst. Further signals wait. Zero means 100, or a thirtieth of the waiting tickets if
-	// that is more.
+	// SignalsPerSecond paces the refetches that this node causes through live endpoints. Zero means
+	// that the node spends a share of the backend's time, which follows the backend's queue.
+	// Another value is a fixed rate, with an equal burst.
 	SignalsPerSecond int
 }
 

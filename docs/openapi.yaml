@@ -1777,6 +1777,8 @@ components:
         name: {type: string, description: "Without values, as in /teams/:id/tasks."}
         tickets: {type: integer}
         signals: {type: integer}
+        costMs: {type: number, description: "The mean time of its recent requests. In a cluster, the highest of any node."}
+        waitMs: {type: number, description: "The mean time that its recent signals have waited for their turn. In a cluster, the highest of any node."}
         readAt: {type: string, format: date-time, description: "The time of the request that `reads` describes."}
         reads:
           type: array
@@ -1847,7 +1849,7 @@ components:
       type: object
       properties:
         time: {type: string, format: date-time}
-        values: {type: object, additionalProperties: {type: number}, description: "connections, and per second: deliveries, dropped, reads, mutations, rejections. Where live endpoints are used, also their signals and lookups."}
+        values: {type: object, additionalProperties: {type: number}, description: "connections, and per second: deliveries, dropped, reads, mutations, rejections. Where live endpoints are used, also their signals and lookups per second; share, the backend's workers that all nodes' refetches may keep busy, or 0 under a fixed rate; and period, the longest time in seconds over which a node's pages spread their polls and checks."}
     Finding:
       type: object
       properties:

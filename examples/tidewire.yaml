@@ -280,7 +280,7 @@ limits:
   row_guards: 50000
   document_bytes: 512MiB
   mutation_bytes: 32MiB
-  signals_per_second: 0 # 100, or a thirtieth of the waiting tickets
+  signals_per_second: 0 # a share of the backend's time; another value is a fixed rate
 
 timing:
   presence_grace: 10s

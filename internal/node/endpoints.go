@@ -3,6 +3,8 @@ package node
 import (
 	"net/http"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/tidewire/tidewire/internal/node/endpoints"
 	"github.com/tidewire/tidewire/internal/node/rest"
 	"github.com/tidewire/tidewire/wire"
@@ -27,6 +29,7 @@ func (n *Node) isTicket(ticket string) bool { return n.endpoints != nil && n.end
 func (n *Node) reportEndpoints() {
 	if n.endpoints != nil {
 		register(n.registry, n.endpoints.Stats, endpointMetrics)
+		n.registry.MustRegister(routeMetrics{n.endpoints.Record})
 		n.admin.AddSource(n.endpoints)
 	}
 }
@@ -49,8 +52,16 @@ var endpointMetrics = []metric[endpoints.Stats]{
 		func(s endpoints.Stats) float64 { return float64(s.WideSignals) },
 	},
 	{
-		"tidewire_endpoint_delayed_signals", "Signals that wait for limits.signals_per_second.",
+		"tidewire_endpoint_delayed_signals", "Signals that wait for their turn.",
 		func(s endpoints.Stats) float64 { return float64(s.Delayed) },
+	},
+	{
+		"tidewire_endpoint_share_workers", "The backend's workers that refetches may keep busy; 0 under a fixed rate.",
+		func(s endpoints.Stats) float64 { return s.Share },
+	},
+	{
+		"tidewire_endpoint_period_seconds", "The period over which pages spread their polls and checks.",
+		func(s endpoints.Stats) float64 { return s.Period.Seconds() },
 	},
 	{
 		"tidewire_endpoint_lookups_total", "Statements that followed changed rows along joins.",
@@ -68,4 +79,31 @@ var endpointMetrics = []metric[endpoints.Stats]{
 		"tidewire_endpoint_timed_sources", "Tables, views and functions that they follow by a timer.",
 		func(s endpoints.Stats) float64 { return float64(s.TimedSources) },
 	},
+}
+
+// routeMetrics collects the cost and the wait of each route. A route's name is a valid label value,
+// because the service replaces each segment that is not a plain name or a placeholder.
+type routeMetrics struct{ record *endpoints.Record }
+
+var (
+	routeCostDesc = prometheus.NewDesc("tidewire_endpoint_route_cost_seconds",
+		"The mean time of a route's recent requests.", []string{"route"}, nil)
+	routeWaitDesc = prometheus.NewDesc("tidewire_endpoint_route_wait_seconds",
+		"The mean time that a route's recent signals have waited for their turn.", []string{"route"}, nil)
+)
+
+func (routeMetrics) Describe(descs chan<- *prometheus.Desc) {
+	descs <- routeCostDesc
+	descs <- routeWaitDesc
+}
+
+func (m routeMetrics) Collect(metrics chan<- prometheus.Metric) {
+	for _, route := range m.record.Routes() {
+		// Routes whose tickets are all from other nodes have no name, so their labels would clash.
+		if route.Name == "" {
+			continue
+		}
+		metrics <- prometheus.MustNewConstMetric(routeCostDesc, prometheus.GaugeValue, route.CostMs/1000, route.Name)
+		metrics <- prometheus.MustNewConstMetric(routeWaitDesc, prometheus.GaugeValue, route.WaitMs/1000, route.Name)
+	}
 }

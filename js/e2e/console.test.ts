@@ -313,7 +313,32 @@ describe('the console', { timeout: SLOW }, () => {
     await post('tickets', key('wrong'), keyed)
     await follow(page, 'Endpoints')
     await shows(page).toMatch(/the API key is wrong.*\(no route\).*by key \S*users/s)
+    await shows(page).toMatch(/The time of [\d.]+ workers?.*About every 30 s/s)
     await inspect(page, 'routes')
+  })
+
+  it("shows the backend's share, and each route's cost and wait", async () => {
+    const page = await open(`${server.url}/console`)
+    const fix = 'Use a declared query.'
+    const lists = {
+      endpoints: [
+        { name: '/reports/:id', tickets: 5210, signals: 4800, costMs: 850, waitMs: 12_400, reads: [] },
+        { name: '/tasks', tickets: 1, signals: 0, costMs: 2.4, waitMs: 0, reads: [{ name: 'tasks', followed: 'key' }] },
+      ],
+      findings: [{ code: 'ENDPOINT_WAITS', severity: 'warning', subject: '/reports/:id', message: '', fix }],
+      samples: [{ time: new Date(), values: { share: 0.25, period: 90 } }],
+    }
+    for (const name of ['endpoints', 'findings', 'samples'] as const) {
+      await page.route(`**/v1/${name}`, (route) => route.fulfill({ json: { items: lists[name] } }))
+    }
+    await signIn(page, 'view')
+    await follow(page, 'ENDPOINT_WAITS')
+    await shows(page).toMatch(/The time of 0.25 workers.*About every 90 s/s)
+    await shows(page).toContain(`viewers of /reports/:id have waited over 10 seconds for a change. ${fix}`)
+    await shows(page).toMatch(/850 ms\s+12.4 s.*2.4 ms\s+–/s)
+    await inspect(page, 'pace')
+    lists.samples.push({ time: new Date(), values: { share: 0, period: 30 } })
+    await shows(page).toMatch(/A fixed rate.*About every 30 s/s)
   })
 
   it('signs in once with a link, and explains a rejected token', async () => {

@@ -33,6 +33,15 @@ func (a *API) listEndpoints(r *http.Request) (any, error) {
 	return l, nil
 }
 
+// endpointStats returns the figures of live endpoints, and whether this node has served any.
+func (a *API) endpointStats() (s endpoints.Stats, isUsed bool) {
+	if a.Endpoints != nil {
+		s = a.Endpoints.Stats()
+	}
+	// In a cluster, a node may signal tickets without having issued any.
+	return s, s.Tickets+s.Subscriptions+s.Signals > 0
+}
+
 // ticketRejected records a backend's request for a ticket, whose key is missing, wrong or of
 // another role. Its pages only poll, so nothing else would show that.
 func (a *API) ticketRejected(r *http.Request, err error) {

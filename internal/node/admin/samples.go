@@ -14,9 +14,11 @@ import (
 const (
 	sampleInterval = 5 * time.Second
 	maxSamples     = 180
+	periodValue    = "period"
 )
 
-// Sample holds the number of connections, and rates per second since the previous sample.
+// Sample holds the number of connections, the share and the period of live endpoints, and rates per
+// second since the previous sample.
 type Sample struct {
 	Time   time.Time          `json:"time"`
 	Values map[string]float64 `json:"values"`
@@ -36,14 +38,21 @@ func (a *API) totals() map[string]uint64 {
 	if a.Queries != nil {
 		totals["reads"] = a.Queries.Stats().Selects
 	}
-	if a.Endpoints != nil {
-		// In a cluster, a node may signal tickets without having issued any.
-		if s := a.Endpoints.Stats(); s.Tickets+s.Subscriptions+s.Signals > 0 {
-			totals["signals"] = uint64(s.Signals)
-			totals["lookups"] = uint64(s.Lookups)
-		}
+	if s, isUsed := a.endpointStats(); isUsed {
+		totals["signals"] = uint64(s.Signals)
+		totals["lookups"] = uint64(s.Lookups)
 	}
 	return totals
+}
+
+// gauges returns the values of a sample that are not rates.
+func (a *API) gauges() map[string]float64 {
+	gauges := map[string]float64{"connections": float64(a.Sessions.Hub.Stats().Conns)}
+	if s, isUsed := a.endpointStats(); isUsed {
+		gauges["share"] = s.Share
+		gauges[periodValue] = s.Period.Seconds()
+	}
+	return gauges
 }
 
 // Run takes samples, and expires traces and slow consumers, until ctx ends. Samples fall on
@@ -55,7 +64,7 @@ func (a *API) Run(ctx context.Context) {
 		if !backoff.Sleep(ctx, time.Until(due)) {
 			return
 		}
-		totals, values := a.totals(), map[string]float64{"connections": float64(a.Sessions.Hub.Stats().Conns)}
+		totals, values := a.totals(), a.gauges()
 		for name, total := range totals {
 			values[name] = float64(total-min(total, before[name])) / time.Since(since).Seconds()
 		}
@@ -78,12 +87,17 @@ func (a *API) listSamples(r *http.Request) (any, error) {
 	return l, nil
 }
 
-// add adds another node's values, including those that only one of the nodes has.
+// add adds another node's values, including those that only one of the nodes has. Of two periods,
+// it keeps the longer.
 func (s *Sample) add(other Sample) {
 	sum := map[string]float64{}
 	maps.Copy(sum, s.Values)
 	for name, value := range other.Values {
-		sum[name] += value
+		if name == periodValue {
+			sum[name] = max(sum[name], value)
+		} else {
+			sum[name] += value
+		}
 	}
 	s.Values = sum
 }

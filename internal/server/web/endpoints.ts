@@ -4,6 +4,10 @@ export interface Route {
   readonly name: string
   readonly tickets: number
   readonly signals: number
+  /** The mean time of its recent requests. */
+  readonly costMs: number
+  /** The mean time that its recent signals have waited for their turn. */
+  readonly waitMs: number
   readonly reads: readonly Read[]
   /** Absent until the route's tables have been described. */
   readonly readAt?: string
