@@ -42,3 +42,27 @@ func TestCausesTakeTurnsAndConnectionsWithinThem(t *testing.T) {
 		}
 	}
 }
+
+// Each viewer is due again as soon as it has had its turn, and then for another of the page's keys.
+func TestTheViewersOfAPageTakeEvenTurns(t *testing.T) {
+	t.Parallel()
+	page := &path{}
+	keys := []posting{{path: page, hash: 0}, {path: page, hash: 1}, {path: page, hash: 2}}
+	var q queue
+	for range 100 {
+		q.add(&subscription{client: &namedClient{}, postings: keys, cause: cause{page, 0}})
+	}
+	turns := map[*subscription]int{}
+	for n := range 300 {
+		sub := q.next()
+		q.remove(sub)
+		turns[sub]++
+		sub.cause = cause{page, uint32(n % len(keys))}
+		q.add(sub)
+	}
+	for _, count := range turns {
+		if count != 3 {
+			t.Fatalf("a viewer has had %d turns, want 3", count)
+		}
+	}
+}

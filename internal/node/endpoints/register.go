@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -140,11 +142,11 @@ func tookOf(header http.Header) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
 	}
-	took, err := time.ParseDuration(text + "ms")
-	if err != nil || took < 0 {
+	tookMs, err := strconv.ParseFloat(text, 64)
+	if err != nil || tookMs < 0 || math.IsNaN(tookMs) {
 		return 0, wire.Errorf(wire.CodeDataInvalid, "%s must be a number that is not negative", tookHeader)
 	}
-	return min(max(took, leastCost), mostCost), nil
+	return max(leastCost, time.Duration(min(tookMs*float64(time.Millisecond), float64(mostCost)))), nil
 }
 
 func (s *Service) draftOf(in *request) *draft {

@@ -122,11 +122,8 @@ func (r *Record) noteSignal(sub *subscription, now instant) {
 		}
 	})
 	// Old tickets wait after each restart, which is not their route's fault.
-	if waited <= longWait || sub.state != dueByKey {
-		return
-	}
-	if name := r.nameOf(id); name != "" {
-		r.notes.add(time.Now(), waitsFinding(name))
+	if waited > longWait && sub.state == dueByKey {
+		r.notes.add(time.Now(), waitsFinding(cmp.Or(r.nameOf(id), "a route of another node")))
 	}
 }
 

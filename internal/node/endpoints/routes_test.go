@@ -67,3 +67,24 @@ func TestRecordKeepsTheRoutesThatWereUsedLast(t *testing.T) {
 		}
 	})
 }
+
+func TestARouteWhoseViewersWaitLongGetsAFinding(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		due      state
+		waited   time.Duration
+		findings int
+	}{{dueByKey, 9 * time.Second, 0}, {dueByKey, 11 * time.Second, 1}, {dueWide, time.Minute, 0}} {
+		var record Record
+		sub := &subscription{state: c.due}
+		sub.route.Store(routeID("/tasks"))
+		record.update(routeID("/tasks"), func(r *Route) { r.Name = "/tasks" })
+		record.noteSignal(sub, sub.dueAt.add(c.waited))
+		if got := record.Routes()[0].WaitMs; got != float64(c.waited.Milliseconds()) {
+			t.Errorf("the wait is %v ms, want %s", got, c.waited)
+		}
+		if got := record.notes.count(codeWaits); got != c.findings {
+			t.Errorf("%d findings after %s in the state %d, want %d", got, c.waited, c.due, c.findings)
+		}
+	}
+}

@@ -1,7 +1,6 @@
 package endpoints
 
 import (
-	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -39,13 +38,12 @@ type crowd struct {
 
 type simulatedTab struct {
 	namedClient
-	crowd     int
-	node      *pacer
-	isHidden  bool
-	sub       *subscription // nil while it refetches
-	lacks     []instant     // the writes that it does not show
-	readyAt   instant       // by its budget of one request in 2 s
-	refreshes int
+	crowd    int
+	node     *pacer
+	isHidden bool
+	sub      *subscription // nil while it refetches
+	lacks    []instant     // the writes that it does not show
+	readyAt  instant       // by its budget of one request in 2 s
 }
 
 type simulation struct {
@@ -69,9 +67,9 @@ type simulation struct {
 
 const simulationStart = instant(time.Hour / time.Microsecond)
 
-func simulate(at site, seed uint64, length time.Duration) *simulation {
+func simulate(at site, length time.Duration) *simulation {
 	s := &simulation{
-		site: at, random: rand.New(rand.NewPCG(seed, 1)), now: simulationStart, page: &path{},
+		site: at, random: rand.New(rand.NewPCG(0, 1)), now: simulationStart, page: &path{},
 		events: map[instant][]func(){}, freeAt: make([]instant, at.workers),
 		delays: make([][]time.Duration, len(at.crowds)), served: map[int]int{},
 	}
@@ -197,7 +195,6 @@ func (s *simulation) show(tab *simulatedTab, read instant) {
 		s.delays[tab.crowd] = append(s.delays[tab.crowd], s.now.since(tab.lacks[0]))
 		tab.lacks = tab.lacks[1:]
 	}
-	tab.refreshes++
 	s.served[int(s.now.since(simulationStart).Seconds())]++
 }
 
@@ -215,7 +212,7 @@ func (s *simulation) serve(cost time.Duration) (began, ended instant) {
 
 // rate returns the refetches a second between two seconds.
 func (s *simulation) rate(from, to int) (perSecond float64) {
-	for second, count := range maps.All(s.served) {
+	for second, count := range s.served {
 		if from <= second && second < to {
 			perSecond += float64(count) / float64(to-from)
 		}

@@ -82,7 +82,7 @@ type arrival struct {
 	after instant
 	// held is for how long the page itself has delayed the request after its signal.
 	held time.Duration
-	// travelled is the ticket's time from its issue, through the backend and the page, to this node.
+	// travelled is the time from the ticket's issue, through the backend and the page, until then.
 	travelled time.Duration
 }
 

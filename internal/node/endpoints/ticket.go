@@ -17,7 +17,7 @@ type ticket struct {
 	began, issued, expires instant
 	issuedUnix             int64  // in microseconds
 	route                  uint32 // the hash of the backend's route; zero if that is unknown
-	// took is the time of the request, in whole [leastCost]s. It is zero if the backend has not said.
+	// took is the time of the request, or zero if the backend has not said.
 	took    time.Duration
 	watches []watch
 	// ownWrites has what the request itself has written to the tables that it reads. A refetch

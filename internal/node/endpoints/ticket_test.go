@@ -152,3 +152,19 @@ func FuzzDecodeTicket(f *testing.F) {
 		}
 	})
 }
+
+func TestTheCostOfATicket(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ took, age, want time.Duration }{
+		"the adapter's report":           {85 * ms, time.Second, 85 * ms},
+		"the age less the usual timeout": {0, 335 * ms, 85 * ms},
+		"an age below that timeout":      {0, 185 * ms, 185 * ms},
+		"more than a page waits for":     {0, time.Hour, mostCost},
+	} {
+		issued := ticket{route: 1<<32 - 1, issued: instant(0).add(c.age), took: c.took}
+		issued.expires = issued.issued
+		if got := decodeTicket(issued.encode()); got.cost() != c.want || got.route != issued.route {
+			t.Errorf("%s: the cost is %s on the route %d, want %s", name, got.cost(), got.route, c.want)
+		}
+	}
+}

@@ -299,6 +299,35 @@ inBrowsers((open, browser) => {
     )
   })
 
+  it('a page whose change has waited for 30 s says so until its turn, and makes no check', async () => {
+    const tab = await open()
+    tab.serve('/', () => `<p>${tab.refreshes}</p>`)
+    await tab.goto()
+    await tab.page.evaluate(() => stage.queue())
+    await tab.pass(29_000)
+    expect([await tab.state(), await tab.notice()]).toEqual(['live', undefined])
+    await tab.pass(2000)
+    expect([await tab.state(), await tab.notice()]).toEqual(['outdated', 'This page may be out of date.'])
+    await tab.pass(10 * MINUTE)
+    expect([tab.refreshes, await reasons(tab)]).toEqual([0, ['delayed']])
+    await tab.change()
+    expect([await tab.state(), await tab.notice(), await tab.texts('p')]).toEqual(['live', undefined, ['1']])
+  })
+
+  it.each([
+    [20_000, []],
+    [200_000, ['delayed']],
+  ])('with a spread of %i ms, an outage of 3 minutes has the notices %j', async (spreadMs, expected) => {
+    const tab = await open()
+    tab.serve('/', () => '<p>Text</p>')
+    await tab.goto()
+    await tab.page.evaluate((one) => stage.stop(one), spreadMs)
+    await tab.pass(29_000)
+    expect(await tab.notice()).toBeUndefined()
+    await tab.pass(151_000)
+    expect([...new Set(await reasons(tab))]).toEqual(expected)
+  })
+
   it('after a slow merge, the next one waits five times as long', async () => {
     const tab = await open()
     tab.serve('/', () => `<p>${tab.refreshes}</p>${tab.refreshes ? '<x-slow></x-slow>' : ''}`)

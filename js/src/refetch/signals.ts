@@ -98,7 +98,7 @@ export class Signals implements Receiver {
     return [...this.#waits.keys()].filter((ticket) => ticket !== NO_TICKET).pop()
   }
 
-  /** Calls the listener with each signal, and not before this returns. The result cancels the wait. */
+  /** Calls the listener with each signal, once this has returned. The result cancels the wait. */
   wait(ticket: Ticket, listener: (signal: Signal) => void): () => void {
     const wait = this.#waits.get(ticket.ticket) ?? this.#begin(ticket)
     wait.listeners.add(listener)

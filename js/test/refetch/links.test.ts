@@ -83,6 +83,18 @@ describe('a client', () => {
     expect(refetch).toHaveBeenCalledOnce()
   })
 
+  it('learns the spread from each heartbeat', async () => {
+    const world = await connected()
+    const refetch = wait(world.client)
+    await pass(100)
+    world.socket.welcome({ spreadMs: 200_000 })
+    world.socket.end(1006)
+    await pass(60_000)
+    expect(refetch).not.toHaveBeenCalled()
+    await pass(140_000)
+    expect(refetch).toHaveBeenCalled()
+  })
+
   it.each([
     ['a server without tickets', {}, undefined],
     ['the shared worker of an earlier release', { tickets: true }, 'shared'],

@@ -222,6 +222,18 @@ describe('tickets on a shared connection', () => {
     expect(world.server.tickets.flat().sort()).toEqual(['a', 'e'])
   })
 
+  it('stay one subscription each when they are repeated or queued', async () => {
+    const world = new World()
+    const { got } = await waiting(world, ['a'], ['b'])
+    for (const { client } of world.tabs) refresherOf(client).signals.tellVisibility()
+    world.server.queue('b')
+    await world.pass(100)
+    expect(world.server.tickets).toEqual([['a', 'b']])
+    world.server.signal('b')
+    await world.pass(100)
+    expect(got).toEqual(['1 b queued', '1 b changed'])
+  })
+
   it('get another connection if they are too many together, and a refusal if one page has too many', async () => {
     const world = new World()
     world.server.limit = 2

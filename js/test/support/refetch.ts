@@ -58,6 +58,8 @@ export class Site {
   /** What Tidewire does with a socket that presents a ticket. */
   door: (ticket: string) => 'open' | 'down' | 'refuses' | 'hangs' = () => 'open'
   onResponse = () => {}
+  /** What Tidewire's welcomes say. */
+  spreadMs = 0
 
   readonly #waits = new Map<string, Sent & { readonly socket: FakeSocket }>()
   #signals = 0
@@ -73,6 +75,9 @@ export class Site {
         super(url, protocols)
         site.sockets.push(this)
         setTimeout(() => site.#admit(this), 1)
+      }
+      override welcome(): void {
+        super.welcome({ spreadMs: site.spreadMs })
       }
       override send(text: string): void {
         super.send(text)
@@ -113,6 +118,12 @@ export class Site {
       this.#signals++
       socket.reply({ type: 'changed', sid, at: `a${this.#signals}`, ...frame })
     }
+  }
+
+  /** Changes the rows, and says that all subscriptions wait for their turn. */
+  queue(): void {
+    this.version++
+    for (const [sid, { socket }] of this.#waits) socket.reply({ type: 'queued', for: sid })
   }
 
   /** Stops Tidewire. */

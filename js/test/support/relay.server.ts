@@ -119,6 +119,13 @@ export class ManyServer {
     }
   }
 
+  /** Says that the subscriptions to a ticket wait for their turn. */
+  queue(ticket: string): void {
+    for (const connection of this.#connections) {
+      for (const [sid, other] of connection.tickets) if (other === ticket) this.#say(connection, { type: 'queued', for: sid })
+    }
+  }
+
   #wait(connection: Connection, sid: string, ticket: string): void {
     if (connection.tickets.size < this.limit) connection.tickets.set(sid, ticket)
     else this.#say(connection, { type: 'refused', re: 'subscribe', sid, code: 'SUBSCRIPTION_LIMIT' })

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -172,6 +173,8 @@ type page struct {
 	*site
 	conn *websocket.Conn
 	sids int
+	// spread is the spreadMs of its welcome.
+	spread atomic.Int64
 
 	mu      sync.Mutex
 	replies map[string]wire.Reply // the last one for each sid
@@ -199,12 +202,18 @@ func (s *site) dial() *page {
 	p := &page{site: s, conn: conn, replies: map[string]wire.Reply{}, arrival: make(chan struct{}, 1)}
 	go func() {
 		for {
-			var reply wire.Reply
+			var reply struct {
+				wire.Reply
+				SpreadMs int64 `json:"spreadMs"`
+			}
 			if wsjson.Read(s.t.Context(), conn, &reply) != nil {
 				return
 			}
+			if reply.Type == wire.TypeWelcome {
+				p.spread.Store(reply.SpreadMs)
+			}
 			p.mu.Lock()
-			p.replies[reply.SID] = reply
+			p.replies[reply.SID] = reply.Reply
 			p.mu.Unlock()
 			select {
 			case p.arrival <- struct{}{}:
