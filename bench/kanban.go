@@ -82,7 +82,7 @@ func kanbanPartsOn(db store) []kanbanPart {
 	return append(parts, []kanbanPart{
 		{"nodes", indexedKanban(), measureDelayAcrossNodes},
 		{"crowd", plain, measureCrowd},
-		{"restart", plain, measureTicketsAfterRestart},
+		{"restart", unpaced, measureTicketsAfterRestart},
 		{"joining", plain, joining},
 	}...)
 }

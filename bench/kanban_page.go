@@ -34,6 +34,8 @@ func (s *syncServer) ticketOf(ctx context.Context, st statement) (issued issuedT
 		return issued, err
 	}
 	request.Header.Set("Authorization", "Bearer bench-backend-key-of-at-least-32-bytes")
+	// While no signalled page returns, half a worker then gets 100 signals a second.
+	request.Header.Set("Tidewire-Took-Ms", "5")
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return issued, err

@@ -83,7 +83,8 @@ func measureDelay(ctx context.Context, p *ticketPage, report kanbanRow) error {
 }
 
 // measureTicketsAfterRestart presents the tickets of a stopped server to its successor, which must
-// signal them all. No page refetches, so none subscribes again.
+// signal them all. No page refetches, so a share of the backend would stay at its least. The server
+// therefore has a fixed rate that it cannot reach.
 func measureTicketsAfterRestart(ctx context.Context, first *ticketPage, report kanbanRow) error {
 	var tickets []string
 	for tenant := range kanbanTenants {

@@ -5,7 +5,6 @@
 //   GET /refreshes         for each tab, the refreshes that have ended
 //   GET /revisions         for each tab, the revision that it shows
 //   GET /hidden, /visible  gives all tabs that visibility
-import { setMaxListeners } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { Agent, createServer, get } from 'node:http'
 import { json } from 'node:stream/consumers'
@@ -20,8 +19,14 @@ const { port, dist, socket, url, cookie, live, count, pollMs } = await json(proc
 const agent = new Agent({ keepAlive: true, maxFreeSockets: count, timeout: 30_000 })
 const headers = { Cookie: cookie, Accept: 'text/html', ...(!pollMs && { 'Tidewire-Live': live }) }
 
-setMaxListeners(0)
-globalThis.document = Object.assign(new EventTarget(), { visibilityState: 'visible' })
+// An EventTarget would compare each new listener with those of all other tabs.
+const visibilityListeners = []
+globalThis.document = {
+  visibilityState: 'visible',
+  addEventListener(type, listener) {
+    if (type === 'visibilitychange') visibilityListeners.push(listener)
+  },
+}
 globalThis.addEventListener = () => {}
 const { Follower, refresherOf } = await importInternals()
 
@@ -114,7 +119,7 @@ createServer((request, response) => {
   if (name === 'revisions') return response.end(JSON.stringify(tabs.map((tab) => tab.revision)))
   if (name !== document.visibilityState) {
     document.visibilityState = name
-    document.dispatchEvent(new Event('visibilitychange'))
+    for (const listener of visibilityListeners) listener()
   }
   response.end()
 }).listen(port, '127.0.0.1')
