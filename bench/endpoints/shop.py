@@ -61,7 +61,6 @@ application = get_wsgi_application()
 
 class Card(models.Model):
     title = models.TextField()
-    description = models.TextField()
     position = models.IntegerField()
     closed = models.BooleanField()
 
@@ -76,7 +75,7 @@ class Person(models.Model):
         db_table = "person"
 
 
-admin.site.register(Card, list_display=["id", "title", "description", "position", "closed"], ordering=["id"])
+admin.site.register(Card, list_display=["id", "title", "position", "closed"], ordering=["id"])
 admin.site.register(Person, list_display=["id", "name"], ordering=["id"])
 urlpatterns = [path("admin/", admin.site.urls)]
 
