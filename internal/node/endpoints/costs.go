@@ -11,6 +11,8 @@ const (
 	// unknownCost is the time of the request behind an unreadable ticket.
 	unknownCost = 50 * time.Millisecond
 	costMemory  = 10 * time.Second
+	// farOff is the factor by which an exceptional time differs from the mean.
+	farOff = 4
 	// costLife is how long the cost of a route outlasts its subscriptions.
 	costLife = time.Minute
 )
@@ -23,41 +25,49 @@ type routeCost struct {
 	mean time.Duration
 	// listed follows the mean only by large steps, so that the route's crowd stays in one [lane].
 	listed time.Duration
+	// latest is the mean of only the last few requests, which rises at once with a queue.
+	latest time.Duration
 	// count is the number of its requests, of which the last came at notedAt.
 	count           int
 	notedAt, usedAt instant
 }
 
-// note takes the time of a request. The mean is that of about the last [costMemory], or of the last
-// eight requests if those took longer. So neither a queue nor one slow request raises it much.
-func (c costs) note(route uint32, took time.Duration, now instant) {
-	known := c[route]
+// note takes the time of a new subscription's request. It reports whether that is exceptional, as
+// the page of a large tenant may be. A first load is not if its route was slow for all just then.
+//
+// The mean is that of about the last [costMemory], or of the last eight requests if those took
+// longer. So neither a queue nor one slow request raises it much.
+func (c costs) note(sub *subscription, isRefetch bool) (isExceptional bool) {
+	took, now := sub.took, sub.arrival.at
+	known := c[sub.route.Load()]
 	if known == nil {
-		known = &routeCost{mean: took}
-		c[route] = known
+		known = &routeCost{mean: took, latest: took}
+		c[sub.route.Load()] = known
 	}
+	isExceptional = took > farOff*known.mean && (isRefetch || took > farOff*known.latest)
 	known.count++
 	weight := min(now.since(known.notedAt).Seconds()/costMemory.Seconds(), 1.0/8)
 	weight = max(weight, 1/float64(known.count))
-	known.mean += time.Duration(weight * float64(min(took, 4*known.mean)-known.mean))
+	known.mean += time.Duration(weight * float64(min(took, farOff*known.mean)-known.mean))
+	known.latest += (took - known.latest) / 4
+	if farOff*known.latest < known.mean {
+		known.mean = known.latest // The mean was left from a queue, or from a cold start.
+	}
 	known.notedAt = now
 	known.usedAt = now
 	if known.mean > known.listed*3/2 || known.mean < known.listed*2/3 {
 		known.listed = known.mean
 	}
+	return isExceptional
 }
 
-// of returns the cost of a subscription's signal, and the cost that chooses its lane. A page that
-// takes far longer than its route, as that of a large tenant may, costs more than the others.
+// of returns the cost of a subscription's signal, and the cost that chooses its lane.
 func (c costs) of(sub *subscription, now instant) (cost, listed time.Duration) {
 	known := c[sub.route.Load()]
-	if known == nil {
+	if known == nil || sub.hasOwnCost {
 		return sub.took, sub.took
 	}
 	known.usedAt = now
-	if sub.took > 4*known.mean {
-		return sub.took, sub.took
-	}
 	return known.mean, known.listed
 }
 

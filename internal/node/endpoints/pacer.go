@@ -158,6 +158,7 @@ func (p *pacer) refill(now instant) {
 		part := min(burst-l.balance, gain/time.Duration(laneCount-i))
 		l.balance += part
 		gain -= part
+		p.share.noteSpent(part)
 	}
 	p.burst = burst
 }
@@ -186,19 +187,22 @@ func (p *pacer) charge(sub *subscription, now instant) {
 
 // noteArrival learns from a new subscription, which may be the return of a signalled page.
 func (p *pacer) noteArrival(sub *subscription) {
-	if t := p.turns.answeredBy(sub); t != nil {
-		// The time of an older adapter's request is an estimate, and may be too long.
-		sub.took = max(leastCost, min(sub.took, sub.arrival.at.since(t.at)))
-		// A route's first request is often slow, and its cost must not outlast the next one.
-		t.lane.balance += max(0, t.charged-2*sub.took)
-		page := p.turns.end(t, sub)
-		if page.isLate {
-			sub.took = min(sub.took, 3*t.charged) // The rest is probably a queue or a stall.
-		}
-		p.share.noteReturn(page)
-		p.answerDue = 0
+	t := p.turns.answeredBy(sub)
+	if t == nil {
+		sub.hasOwnCost = p.costs.note(sub, false)
+		return
 	}
-	p.costs.note(sub.route.Load(), sub.took, sub.arrival.at)
+	p.answerDue = 0
+	// The time of an older adapter's request is an estimate, and may be too long.
+	sub.took = max(leastCost, min(sub.took, sub.arrival.at.since(t.at)))
+	// A cost that was far too high must not hold up the next page.
+	t.lane.balance += max(0, t.charged-2*sub.took)
+	page := p.turns.end(t, sub)
+	p.share.noteReturn(page)
+	sub.took = min(sub.took, 2*farOff*t.charged) // More than that is probably a stall.
+	// A crowd on an exceptional page raises its route's mean for a while, and is still exceptional.
+	isConfirmed := t.hadOwnCost && 2*sub.took > t.charged
+	sub.hasOwnCost = p.costs.note(sub, true) || isConfirmed
 }
 
 // spread returns the time over which visible pages must spread one request each, if the node does

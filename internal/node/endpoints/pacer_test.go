@@ -87,6 +87,47 @@ func TestASlowRouteDelaysOnlyItself(t *testing.T) {
 	}
 }
 
+// The route takes 50 ms for most tenants, and a second for the one whose page changes.
+func TestTheCrowdOfALargeTenantIsPacedByItsOwnTime(t *testing.T) {
+	t.Parallel()
+	p := newPacer(0)
+	var large []*subscription
+	for n := range 300 {
+		sub := &subscription{client: &namedClient{}, state: dueByKey, took: 50 * ms}
+		sub.arrival.at = simulationStart.add(time.Duration(n) * time.Second)
+		if n%10 == 9 {
+			sub.took = time.Second
+			large = append(large, sub)
+		}
+		p.noteArrival(sub)
+	}
+	now := simulationStart.add(5 * time.Minute)
+	for _, sub := range large {
+		p.add(sub, now)
+	}
+	sent := 0
+	for step := range 40 {
+		sent += len(signal(p, now.add(time.Duration(step)*gatherTime), 0, 0))
+	}
+	if sent > 2 {
+		t.Errorf("%d of its pages are signalled in a second", sent)
+	}
+}
+
+// The pages have loaded together, and so their tickets say 500 ms where 3 ms are usual.
+func TestPagesThatLoadedInAQueueDoNotWaitForIt(t *testing.T) {
+	t.Parallel()
+	var tenants []crowd
+	for n := range 100 {
+		writeEvery := 5*time.Second + time.Duration(n)*50*ms
+		tenants = append(tenants, crowd{tabs: 2, cost: 3 * ms, loadTime: 500 * ms, writeEvery: writeEvery})
+	}
+	s := simulate(site{workers: 1, isOneRoute: true, crowds: tenants}, 20*time.Second)
+	if delay := quantile(slices.Concat(s.delays...), 0.9); delay > 60*ms {
+		t.Errorf("the pages are %s behind", delay)
+	}
+}
+
 func TestRealChangesPassOldTickets(t *testing.T) {
 	t.Parallel()
 	old := crowd{tabs: 2000, cost: 85 * ms, isDue: true}

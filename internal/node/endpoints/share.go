@@ -36,13 +36,16 @@ type share struct {
 type round struct {
 	began, lastReturn instant
 	returned, late    int
-	work              time.Duration // of the pages that have returned
+	// spent is the time that signals have cost, and served that of the pages which have returned.
+	spent, served time.Duration
 	// hasHeld means that the share has made signals wait.
 	hasHeld bool
 }
 
-// used returns the number of workers that the round's pages have kept busy.
-func (r *round) used(now instant) float64 { return r.work.Seconds() / now.since(r.began).Seconds() }
+// workersFor returns the number of workers that do some work in the time of the round.
+func (r *round) workersFor(work time.Duration, now instant) float64 {
+	return work.Seconds() / now.since(r.began).Seconds()
+}
 
 // pageReturn says that a signalled page has refetched.
 type pageReturn struct {
@@ -50,6 +53,8 @@ type pageReturn struct {
 	cost          time.Duration
 	isLate        bool
 }
+
+func (s *share) noteSpent(work time.Duration) { s.round.spent += work }
 
 func (s *share) noteReturn(page pageReturn) {
 	if page.signalled <= s.halvedAt {
@@ -61,7 +66,7 @@ func (s *share) noteReturn(page pageReturn) {
 	}
 	r.lastReturn = page.at
 	r.returned++
-	r.work += page.cost
+	r.served += page.cost
 	if page.isLate {
 		r.late++
 	} else if page.signalled > s.changedAt {
@@ -93,7 +98,7 @@ func (s *share) halve(now instant) {
 	most := s.workers
 	// A queue that has formed while no signal waited is not the measure of the backend.
 	if s.round.hasHeld {
-		most = min(most, s.round.used(now))
+		most = min(most, s.round.workersFor(s.round.served, now))
 	}
 	if s.round.hasHeld && !s.isQueueing {
 		s.ceiling = most
@@ -106,7 +111,8 @@ func (s *share) halve(now instant) {
 // grow takes more, if the present share is needed, used and tried. Far above its ceiling, the share
 // grows quickly again, since the backend has evidently gained workers.
 func (s *share) grow(now instant) {
-	if !s.round.hasHeld || s.round.used(now) < s.workers/2 || s.proofs < roundPages/2 {
+	used := s.round.workersFor(s.round.spent, now)
+	if !s.round.hasHeld || used < s.workers/2 || s.proofs < roundPages/2 {
 		return
 	}
 	growth := slowGrowth * min(1, now.since(s.changedAt).Seconds())

@@ -1,6 +1,7 @@
 package endpoints
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -17,6 +18,7 @@ type site struct {
 	// seesQueue means that a request's reported time includes its wait, as on an asynchronous
 	// backend. isOld means that tabs do not report how long they have held a refetch.
 	seesQueue, isOld bool
+	isOneRoute       bool // Otherwise each crowd has its own.
 	// jitter is the standard deviation of the logarithm of a request's time.
 	jitter float64
 	nodes  int // zero means one
@@ -29,6 +31,7 @@ type site struct {
 type crowd struct {
 	tabs, hidden     int
 	cost, writeEvery time.Duration
+	loadTime         time.Duration // of its first requests; zero means the cost
 	// roundTrip is that of every tab's network. Each request takes two more of them if isCold.
 	roundTrip time.Duration
 	isCold    bool
@@ -111,7 +114,7 @@ func (s *simulation) open(id int) {
 		tab := &simulatedTab{crowd: id, node: s.pacers[n%len(s.pacers)]}
 		tab.isHidden = n*c.hidden%c.tabs < c.hidden
 		s.tabs = append(s.tabs, tab)
-		s.subscribe(tab, c.cost, arrival{})
+		s.subscribe(tab, cmp.Or(c.loadTime, c.cost), arrival{})
 		if c.isDue {
 			s.makeDue(tab, dueWide)
 		}
@@ -130,7 +133,9 @@ func (s *simulation) open(id int) {
 func (s *simulation) subscribe(tab *simulatedTab, took time.Duration, a arrival) {
 	a.at = s.now
 	tab.sub = &subscription{client: tab, state: waiting, took: took, arrival: a, isHidden: tab.isHidden}
-	tab.sub.route.Store(uint32(tab.crowd + 1))
+	if !s.isOneRoute {
+		tab.sub.route.Store(uint32(tab.crowd))
+	}
 	tab.sub.cause = cause{s.page, uint32(tab.crowd)}
 	tab.node.noteArrival(tab.sub)
 	if len(tab.lacks) > 0 {

@@ -57,10 +57,11 @@ type subscription struct {
 	bytes   int           // its part of the service's waitingBytes; owned by its lane
 
 	// Set by Begin, and then owned by the matcher.
-	state    state
-	arrival  arrival
-	took     time.Duration // by the ticket's request
-	isHidden bool          // Its page is out of the user's sight.
+	state      state
+	arrival    arrival
+	took       time.Duration // by the ticket's request
+	hasOwnCost bool          // Its signal costs that time, and not its route's.
+	isHidden   bool          // Its page is out of the user's sight.
 	// These are set when it becomes due.
 	cause cause
 	dueAt instant

@@ -34,9 +34,10 @@ type viewer struct {
 
 // turn is the last signal of a viewer.
 type turn struct {
-	at      instant
-	lane    *lane // that has paid; nil once the page has returned
-	charged time.Duration
+	at         instant
+	lane       *lane // that has paid; nil once the page has returned
+	charged    time.Duration
+	hadOwnCost bool
 	// usualWay is about the least time that the viewer's recent turns have spent outside their
 	// requests. It is zero before the first has ended.
 	usualWay time.Duration
@@ -51,6 +52,7 @@ func (ts *turns) begin(sub *subscription, now instant, charged time.Duration) {
 	t.at = now
 	t.lane = sub.lane
 	t.charged = charged
+	t.hadOwnCost = sub.hasOwnCost
 }
 
 // answeredBy returns the turn to which a new subscription is the page's return, or nil.

@@ -1,7 +1,7 @@
 import { inDevelopment, reportMistake } from '../util/development.js'
 import { type Coverage, hasChanged, type Outcome } from './answers.js'
 import type { Budget } from './budget.js'
-import type { Signal, Signals, Ticket } from './signals.js'
+import { NO_TICKET, type Signal, type Signals, type Ticket } from './signals.js'
 
 /** The least time between the starts of two refetches, unless the application chooses another. */
 export const INTERVAL_MS = 1000
@@ -14,6 +14,8 @@ const MAX_TRUST_MS = 300_000
 const MAX_HELD_MS = 60_000
 /** One check may have coincided with a change whose signal was on its way. */
 const MISSES_TO_DISTRUST = 2
+
+const isNone = ({ ticket }: Ticket) => ticket === NO_TICKET
 
 /**
  * How a shown query stays current:
@@ -211,10 +213,11 @@ export class Follower {
       this.#currentAt = endedAt
       this.#isQueued = false
     }
-    this.#follow(
-      coverage,
-      tickets.map((ticket) => ({ ...ticket, heldMs: this.#heldMs })),
-    )
+    const fresh = tickets.map((ticket) => ({ ...ticket, heldMs: this.#heldMs }))
+    // The next poll may be minutes away. An older ticket gets a turn as soon as the server is back.
+    const isUncovered = coverage === 'failed' || tickets.some(isNone)
+    const older = isUncovered ? this.#tickets.filter((ticket) => !isNone(ticket)) : []
+    this.#follow(coverage, [...older, ...fresh])
     this.#heldMs = undefined
     if (coverage === 'failed' && wasOutdated) this.#retry(endedAt)
   }

@@ -72,6 +72,16 @@ describe('100 pages with a spread of 200 s', () => {
     expect(peakOf(site)).toBeLessThan(25)
   })
 
+  it('all subscribe again after an outage, also those that have polled', async () => {
+    const site = await open(100, SPREAD_MS)
+    site.script = (n) => (n % 2 ? { ticket: 'none' } : { status: 503 })
+    site.stop()
+    await pass(60_000)
+    site.door = () => 'open'
+    await pass(10_000)
+    expect([site.requests.length > 10, site.tickets.length]).toEqual([true, 100])
+  })
+
   it('retry evenly if their tickets are refused together', async () => {
     const site = await open(100, SPREAD_MS)
     site.change(undefined, { type: 'refused' })
