@@ -16,7 +16,7 @@ const budgets = [
     entries: ['index', 'local/index', 'orm/index'],
     kilobytes: 79,
   },
-  { name: 'keepFresh', entries: ['refetch/index'], only: 'keepFresh', kilobytes: 8 },
+  { name: 'keepFresh', entries: ['refetch/index'], only: 'keepFresh', kilobytes: 9 },
   { name: 'whenChanged', entries: ['refetch/index'], only: 'whenChanged', kilobytes: 7 },
   { name: 'worker (tidewire/relay)', entries: ['relay'], kilobytes: 14 },
 ]
@@ -47,7 +47,7 @@ for (const { name, entries, only, kilobytes } of budgets) {
 
 // The server embeds this script as it is.
 const script = gzipSync(readFileSync('../internal/node/pagescript/dist/page.js'), { level: 9 }).length
-console.log(`${script} of ${20 * 1024} bytes: the script of HTML pages`)
-if (script > 20 * 1024) process.exitCode = 1
+console.log(`${script} of ${21 * 1024} bytes: the script of HTML pages`)
+if (script > 21 * 1024) process.exitCode = 1
 
 if (process.argv.includes('--write')) writeFileSync(RECORD, `${JSON.stringify(sizes, null, 2)}\n`)

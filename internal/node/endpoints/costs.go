@@ -25,26 +25,32 @@ type routeCost struct {
 	mean time.Duration
 	// listed follows the mean only by large steps, so that the route's crowd stays in one [lane].
 	listed time.Duration
-	// latest is the mean of only the last few requests, which rises at once with a queue.
+	// unloaded is the least mean since refetches last left the backend alone. A queue that grows
+	// slowly would raise the mean, and then never look late beside it.
+	unloaded time.Duration
+	// latest is the mean of only the last few requests.
 	latest time.Duration
 	// count is the number of its requests, of which the last came at notedAt.
 	count           int
 	notedAt, usedAt instant
 }
 
+// price is what a pacer needs to know about the request that a signal causes.
+type price struct{ cost, listed, unloaded time.Duration }
+
 // note takes the time of a new subscription's request. It reports whether that is exceptional, as
-// the page of a large tenant may be. A first load is not if its route was slow for all just then.
+// the page of a large tenant may be. isCalm says that refetches cannot have slowed it.
 //
 // The mean is that of about the last [costMemory], or of the last eight requests if those took
-// longer. So neither a queue nor one slow request raises it much.
-func (c costs) note(sub *subscription, isRefetch bool) (isExceptional bool) {
+// longer. So one slow request raises it only a little.
+func (c costs) note(sub *subscription, isCalm bool) (isExceptional bool) {
 	took, now := sub.took, sub.arrival.at
 	known := c[sub.route.Load()]
 	if known == nil {
-		known = &routeCost{mean: took, latest: took}
+		known = &routeCost{mean: took, latest: took, unloaded: took}
 		c[sub.route.Load()] = known
 	}
-	isExceptional = took > farOff*known.mean && (isRefetch || took > farOff*known.latest)
+	isExceptional = took > farOff*known.mean
 	known.count++
 	weight := min(now.since(known.notedAt).Seconds()/costMemory.Seconds(), 1.0/8)
 	weight = max(weight, 1/float64(known.count))
@@ -53,22 +59,34 @@ func (c costs) note(sub *subscription, isRefetch bool) (isExceptional bool) {
 	if farOff*known.latest < known.mean {
 		known.mean = known.latest // The mean was left from a queue, or from a cold start.
 	}
-	known.notedAt = now
-	known.usedAt = now
 	if known.mean > known.listed*3/2 || known.mean < known.listed*2/3 {
 		known.listed = known.mean
 	}
+	// The mean of the first few requests says little.
+	if isCalm || known.mean < known.unloaded || known.count <= 8 {
+		known.unloaded = known.mean
+	}
+	known.notedAt = now
+	known.usedAt = now
 	return isExceptional
 }
 
-// of returns the cost of a subscription's signal, and the cost that chooses its lane.
-func (c costs) of(sub *subscription, now instant) (cost, listed time.Duration) {
+// of returns the price of a subscription's signal.
+func (c costs) of(sub *subscription, now instant) price {
+	if sub.hasOwnCost {
+		return price{sub.took, sub.took, sub.took}
+	}
+	return c.ofRoute(sub, now)
+}
+
+// ofRoute returns the usual price on a subscription's route, and keeps that route from being swept.
+func (c costs) ofRoute(sub *subscription, now instant) price {
 	known := c[sub.route.Load()]
-	if known == nil || sub.hasOwnCost {
-		return sub.took, sub.took
+	if known == nil {
+		return price{sub.took, sub.took, sub.took}
 	}
 	known.usedAt = now
-	return known.mean, known.listed
+	return price{known.mean, known.listed, known.unloaded}
 }
 
 func (c costs) sweep(now instant) {

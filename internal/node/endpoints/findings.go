@@ -106,7 +106,8 @@ func waitsFinding(route string) finding.Finding {
 	const format = "Viewers of %s have waited over %.0f seconds for a change, " +
 		"because the backend cannot refetch it for all of them sooner."
 	return finding.Warn(codeWaits, route, fmt.Sprintf(format, route, longWait.Seconds()),
-		"Use a declared query, which is read once for all viewers, or make the route faster.")
+		"Use a declared query, which is read once for all viewers, or make the route faster. "+
+			"If limits.signals_per_second is set, raise it.")
 }
 
 // notes has the findings of the last [fullLife], since a ticket may last that long.

@@ -15,6 +15,8 @@ const (
 	firstLaneCost, laneCount = 8 * time.Millisecond, 13
 	// answerTime is how long, beyond twice its cost, a signal may go without any page's return.
 	answerTime = time.Second
+	// calmTime is for how long after the last wait of a signal the backend may still have a queue.
+	calmTime = 30 * time.Second
 )
 
 // pacer decides which of the due subscriptions are signalled when. It is pure: it has no clock, and
@@ -24,8 +26,8 @@ const (
 // time. The [lane]s divide that equally. With a fixed limit, all signals cost the same, and the
 // pacer allows that number a second, with an equal burst.
 //
-// Two kinds of signal never wait. A hidden page makes no request, and a lone signal meets no other
-// refetch at the backend.
+// Two kinds of signal never wait for the share. A hidden page makes no request, and a lone signal
+// meets no other refetch at the backend.
 type pacer struct {
 	limit int // signals a second, or zero
 	share share
@@ -37,6 +39,7 @@ type pacer struct {
 	length   int  // of all lanes
 	refilled instant
 	burst    time.Duration // at that time
+	heldAt   instant       // when a signal last waited
 	// busyUntil is when the backend should have served the pages that have been signalled.
 	busyUntil instant
 	// answerDue is when a page should have returned. It is zero if one has since the last signal.
@@ -86,8 +89,7 @@ func (p *pacer) add(sub *subscription, now instant) {
 	case p.limit > 0:
 		sub.lane = &p.lanes[0]
 	default:
-		_, listed := p.costs.of(sub, now)
-		sub.lane = &p.lanes[bits.Len64(uint64(listed/firstLaneCost))]
+		sub.lane = &p.lanes[bits.Len64(uint64(p.costs.of(sub, now).listed/firstLaneCost))]
 	}
 	sub.lane.queueOf(sub.state).add(sub)
 	p.length++
@@ -109,7 +111,8 @@ func (p *pacer) ready(now instant) iter.Seq[*subscription] {
 		}
 		for i := range p.lanes {
 			l := &p.lanes[i]
-			if l.length() == 1 && p.length == 1 && now >= p.busyUntil {
+			isLone := l.length() == 1 && p.length == 1 && now >= p.busyUntil
+			if isLone && p.limit == 0 {
 				l.balance = max(l.balance, 0)
 			}
 			for l.length() > 0 && l.balance >= 0 {
@@ -119,6 +122,9 @@ func (p *pacer) ready(now instant) iter.Seq[*subscription] {
 					return
 				}
 			}
+		}
+		if p.length > 0 {
+			p.heldAt = now
 		}
 		p.share.adjust(now, p.length > 0 && !p.isUnanswered(now))
 	}
@@ -163,33 +169,27 @@ func (p *pacer) refill(now instant) {
 	p.burst = burst
 }
 
-// costOf returns the part of the backend's time that a subscription's signal takes.
-func (p *pacer) costOf(sub *subscription, now instant) time.Duration {
-	if p.limit > 0 {
-		return time.Second / time.Duration(p.limit)
-	}
-	cost, _ := p.costs.of(sub, now)
-	return cost
-}
-
+// charge takes the cost of a signal from its lane.
 func (p *pacer) charge(sub *subscription, now instant) {
-	cost := p.costOf(sub, now)
-	sub.lane.balance -= cost
-	p.busyUntil = max(p.busyUntil, now.add(cost))
 	if p.limit > 0 {
+		sub.lane.balance -= time.Second / time.Duration(p.limit)
 		return
 	}
-	p.turns.begin(sub, now, cost)
-	if due := now.add(2*cost + answerTime); p.answerDue == 0 || due < p.answerDue {
+	at := p.costs.of(sub, now)
+	sub.lane.balance -= at.cost
+	p.busyUntil = max(p.busyUntil, now.add(at.cost))
+	p.turns.begin(sub, now, at)
+	if due := now.add(2*at.cost + answerTime); p.answerDue == 0 || due < p.answerDue {
 		p.answerDue = due
 	}
 }
 
 // noteArrival learns from a new subscription, which may be the return of a signalled page.
 func (p *pacer) noteArrival(sub *subscription) {
+	isCalm := p.share.workers == leastShare || p.heldAt.add(calmTime) < sub.arrival.at
 	t := p.turns.answeredBy(sub)
 	if t == nil {
-		sub.hasOwnCost = p.costs.note(sub, false)
+		sub.hasOwnCost = p.costs.note(sub, isCalm)
 		return
 	}
 	p.answerDue = 0
@@ -202,20 +202,23 @@ func (p *pacer) noteArrival(sub *subscription) {
 	sub.took = min(sub.took, 2*farOff*t.charged) // More than that is probably a stall.
 	// A crowd on an exceptional page raises its route's mean for a while, and is still exceptional.
 	isConfirmed := t.hadOwnCost && 2*sub.took > t.charged
-	sub.hasOwnCost = p.costs.note(sub, true) || isConfirmed
+	sub.hasOwnCost = p.costs.note(sub, isCalm) || isConfirmed
 }
 
 // spread returns the time over which visible pages must spread one request each, if the node does
-// not pace them. Such requests come at random, so they get only three quarters of the share.
+// not pace them. Such requests come at random, so they get only three quarters of the share. A
+// ticket's own cost does not count, since it may be left from a queue of long ago.
 func (p *pacer) spread(subs iter.Seq[*subscription], now instant) time.Duration {
 	var total time.Duration
+	count := 0
 	for sub := range subs {
 		if !sub.isHidden {
-			total += p.costOf(sub, now)
+			total += p.costs.ofRoute(sub, now).cost
+			count++
 		}
 	}
 	if p.limit > 0 {
-		return total
+		return time.Duration(count) * time.Second / time.Duration(p.limit)
 	}
 	return time.Duration(float64(total) / (0.75 * p.share.workers))
 }

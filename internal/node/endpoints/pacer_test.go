@@ -63,6 +63,17 @@ func TestRefetchesTakeOnlyTheSpareTimeOfABackend(t *testing.T) {
 	}
 }
 
+// Each request's time includes its wait for one of two workers, which grows only slowly.
+func TestAGrowingQueueDoesNotBecomeTheUsualTime(t *testing.T) {
+	t.Parallel()
+	person := crowd{cost: ms}
+	slow := crowd{tabs: 18, cost: 3 * time.Second, writeEvery: 10 * time.Second}
+	s := simulate(site{workers: 2, jitter: 0.05, seesQueue: true, crowds: []crowd{person, slow}}, 5*time.Minute)
+	if wait := quantile(s.loads, 0.95); wait > slow.cost*3/2 {
+		t.Errorf("the person waits %s for a worker", wait)
+	}
+}
+
 func TestHiddenTabsTakeNoTimeFromVisibleOnes(t *testing.T) {
 	t.Parallel()
 	mostlyHidden := slowCrowd(500)
@@ -125,6 +136,23 @@ func TestPagesThatLoadedInAQueueDoNotWaitForIt(t *testing.T) {
 	s := simulate(site{workers: 1, isOneRoute: true, crowds: tenants}, 20*time.Second)
 	if delay := quantile(slices.Concat(s.delays...), 0.9); delay > 60*ms {
 		t.Errorf("the pages are %s behind", delay)
+	}
+}
+
+func TestTicketsFromAPassingQueueDoNotLengthenTheSpread(t *testing.T) {
+	t.Parallel()
+	p := newPacer(0)
+	var subs []*subscription
+	for n := range 1000 {
+		sub := &subscription{took: 3 * ms, arrival: arrival{at: simulationStart.add(time.Duration(n) * ms)}}
+		if 500 <= n && n < 900 {
+			sub.took = time.Second
+		}
+		p.noteArrival(sub)
+		subs = append(subs, sub)
+	}
+	if spread := p.spread(slices.Values(subs), simulationStart.add(time.Second)); spread > timedLife {
+		t.Errorf("the spread is %s", spread)
 	}
 }
 

@@ -34,16 +34,18 @@ type viewer struct {
 
 // turn is the last signal of a viewer.
 type turn struct {
-	at         instant
-	lane       *lane // that has paid; nil once the page has returned
-	charged    time.Duration
+	at      instant
+	lane    *lane // that has paid; nil once the page has returned
+	charged time.Duration
+	// unloaded is the time of the request without a queue.
+	unloaded   time.Duration
 	hadOwnCost bool
 	// usualWay is about the least time that the viewer's recent turns have spent outside their
 	// requests. It is zero before the first has ended.
 	usualWay time.Duration
 }
 
-func (ts *turns) begin(sub *subscription, now instant, charged time.Duration) {
+func (ts *turns) begin(sub *subscription, now instant, at price) {
 	v := viewer{sub.client, sub.route.Load()}
 	if ts.byViewer[v] == nil {
 		ts.byViewer[v] = &turn{}
@@ -51,7 +53,8 @@ func (ts *turns) begin(sub *subscription, now instant, charged time.Duration) {
 	t := ts.byViewer[v]
 	t.at = now
 	t.lane = sub.lane
-	t.charged = charged
+	t.charged = at.cost
+	t.unloaded = at.unloaded
 	t.hadOwnCost = sub.hasOwnCost
 }
 
@@ -66,17 +69,17 @@ func (ts *turns) answeredBy(sub *subscription) *turn {
 
 // end judges the turn to which a subscription is the return. A request waits either before a worker
 // takes it, which lengthens the page's way, or inside an asynchronous backend, which lengthens its
-// own time. That time varies anyway, so only what exceeds its cost by half counts.
+// own time. That time varies anyway, so its first eighth beyond the usual does not count.
 func (ts *turns) end(t *turn, sub *subscription) pageReturn {
 	a := sub.arrival
 	way := max(0, a.at.since(t.at)-a.held-sub.took)
 	if t.usualWay == 0 {
 		t.usualWay = ts.estimateWay(a, way)
 	}
-	waited := way - t.usualWay + max(0, sub.took-t.charged*3/2)
+	waited := way - t.usualWay + max(0, sub.took-t.unloaded*9/8)
 	t.usualWay += min((way-t.usualWay)/2, t.usualWay/8)
 	t.lane = nil
-	isLate := waited > max(leastLate, t.charged/2)
+	isLate := waited > max(leastLate, t.unloaded/2)
 	return pageReturn{signalled: t.at, at: a.at, cost: min(t.charged, 2*sub.took), isLate: isLate}
 }
 

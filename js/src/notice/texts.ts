@@ -19,7 +19,7 @@ export type Texts = Readonly<Record<Reason | 'refresh' | 'discard' | 'close', st
 
 const ENGLISH: Texts = {
   changed: 'This page has changed.',
-  delayed: 'This page may be out of date.',
+  delayed: 'Updates to this page are delayed.',
   field: 'A field has a new value:',
   deployed: 'A new version is available.',
   unavailable: 'This page is no longer available.',
@@ -34,7 +34,7 @@ const ENGLISH: Texts = {
 const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   es: {
     changed: 'Esta página ha cambiado.',
-    delayed: 'Esta página puede estar desactualizada.',
+    delayed: 'Esta página se actualiza con retraso.',
     field: 'Un campo tiene un nuevo valor:',
     deployed: 'Hay una nueva versión disponible.',
     unavailable: 'Esta página ya no está disponible.',
@@ -47,7 +47,7 @@ const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   },
   fr: {
     changed: 'Cette page a changé.',
-    delayed: 'Cette page n’est peut-être plus à jour.',
+    delayed: 'Cette page est actualisée avec du retard.',
     field: 'Un champ a une nouvelle valeur :',
     deployed: 'Une nouvelle version est disponible.',
     unavailable: 'Cette page n’est plus disponible.',
@@ -60,7 +60,7 @@ const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   },
   de: {
     changed: 'Diese Seite hat sich geändert.',
-    delayed: 'Diese Seite ist möglicherweise nicht mehr aktuell.',
+    delayed: 'Diese Seite wird verzögert aktualisiert.',
     field: 'Ein Feld hat einen neuen Wert:',
     deployed: 'Eine neue Version ist verfügbar.',
     unavailable: 'Diese Seite ist nicht mehr verfügbar.',
@@ -73,7 +73,7 @@ const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   },
   pt: {
     changed: 'Esta página mudou.',
-    delayed: 'Esta página pode estar desatualizada.',
+    delayed: 'Esta página está sendo atualizada com atraso.',
     field: 'Um campo tem um novo valor:',
     deployed: 'Há uma nova versão disponível.',
     unavailable: 'Esta página não está mais disponível.',
@@ -86,7 +86,7 @@ const TRANSLATIONS: Readonly<Record<string, Texts>> = {
   },
   ja: {
     changed: 'このページは変更されました。',
-    delayed: 'このページは最新ではない可能性があります。',
+    delayed: 'このページの更新が遅れています。',
     field: '項目の値が変更されました：',
     deployed: '新しいバージョンがあります。',
     unavailable: 'このページは利用できなくなりました。',

@@ -153,8 +153,9 @@ export class Follower {
   /** When the data will have been in doubt for 30 s because the backend is busy, or Infinity. */
   get overdueAt(): number {
     if (this.#isQueued) return this.#currentAt + POLL_MS
-    if (this.#periodMs === POLL_MS || this.#activeState() !== 'polled') return Infinity
-    return Math.max(this.#currentAt, this.#page.signals.lostAt) + POLL_MS
+    const { lostAt, resumedAt } = this.#page.signals
+    const isInDoubt = this.#activeState() === 'polled' || performance.now() < resumedAt
+    return isInDoubt && this.#periodMs > POLL_MS ? Math.max(this.#currentAt, lostAt) + POLL_MS : Infinity
   }
 
   /** Subscribes to the tickets, and lets the query refetch. */

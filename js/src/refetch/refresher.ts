@@ -132,7 +132,8 @@ export class Refresher implements Page {
     }
     for (const follower of this.#shown) {
       if (!held.has(follower)) nextAt = Math.min(nextAt, dueAt(follower))
-      if (follower.overdueAt > now) nextAt = Math.min(nextAt, follower.overdueAt)
+      // A follower becomes overdue by time, and may cease to be once a reconnect is complete.
+      for (const at of [follower.overdueAt, this.signals.resumedAt]) if (at > now) nextAt = Math.min(nextAt, at)
       follower.report(held.has(follower))
     }
     if (nextAt < Infinity && this.#shown.size) this.#later._set(Math.ceil(nextAt - now), () => this.#run())

@@ -5,6 +5,8 @@ import { isHidden } from '../util/platform.js'
 export const NO_TICKET = 'none'
 /** A ticket that is queued this soon after a reconnect may have been due since the loss. */
 const RESUME_MS = 5000
+/** The server says `queued` within this time of a change. */
+const QUEUED_AFTER_MS = 1500
 
 /** A response's ticket, with the latest signal from before its request began. */
 export interface Ticket {
@@ -72,13 +74,14 @@ export class Signals implements Receiver {
   latest: string | undefined
   /** Since when signals may have been missed, while the link is not connected. */
   lostAt = -Infinity
+  /** From when the server's silence on the present connection means that nothing is due. */
+  resumedAt = 0
   /** Whether the server names the causes of its signals, as `tidewire dev` does. */
   namesCauses = false
 
   readonly #link: Link
   readonly #onChange: () => void
   readonly #waits = new Map<string, Wait>()
-  #connectedAt = 0
 
   /** `onChange` is called when the link connects or disconnects. */
   constructor(open: (receiver: Receiver) => Link, onChange: () => void) {
@@ -118,7 +121,7 @@ export class Signals implements Receiver {
   }
 
   onConnect(): void {
-    this.#connectedAt = performance.now()
+    this.resumedAt = performance.now() + RESUME_MS
     for (const wait of this.#waits.values()) this.#subscribe(wait)
     this.#onChange()
   }
@@ -133,7 +136,7 @@ export class Signals implements Receiver {
   onFrame(frame: LinkFrame): void {
     if (frame.type === 'queued') {
       const now = performance.now()
-      const since = now - this.#connectedAt < RESUME_MS ? this.lostAt : now
+      const since = now < this.resumedAt ? this.lostAt : now - QUEUED_AFTER_MS
       for (const listener of this.#waitOf(frame.for)?.listeners ?? []) listener({ kind: 'queued', since })
       return
     }

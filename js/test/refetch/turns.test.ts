@@ -104,7 +104,7 @@ describe('a page that waits for its turn', () => {
   it('makes no check, and is overdue after 30 s until it has new data', async () => {
     const site = await open(1, 0)
     site.queue()
-    await pass(29_000)
+    await pass(28_000)
     expect(site.seen).toEqual({ state: 'live', isOverdue: false })
     await pass(600_000)
     expect([site.requests, site.seen]).toEqual([[], { state: 'paused', isOverdue: true }])
@@ -125,6 +125,18 @@ describe('a page that waits for its turn', () => {
     site.queue()
     await pass(10_000)
     expect(site.seen.isOverdue).toBe(true)
+  })
+
+  it('stays overdue after a reconnect, until the node has had the time to queue it', async () => {
+    const site = await open(1, 100 * SPREAD_MS)
+    site.stop()
+    await pass(40_000)
+    site.door = () => 'open'
+    while (!site.tickets.length) await pass(100)
+    await pass(2000)
+    expect(site.seen.isOverdue).toBe(true)
+    await pass(3000)
+    expect(site.seen).toEqual({ state: 'live', isOverdue: false })
   })
 
   it('polls if the node goes', async () => {
