@@ -20,7 +20,7 @@ func (m *matcher) admit(ctx context.Context, arrived []*subscription) {
 		// An old ticket is filed too, so that a change of its rows lets it pass the other old ones.
 		m.file(sub, now)
 		if sub.expires <= now || sub.since <= m.ring.floor {
-			m.move(sub, dueWide)
+			m.move(sub, dueUnsure)
 			continue
 		}
 		for i := range sub.postings {
@@ -103,6 +103,6 @@ func (m *matcher) retrace(ctx context.Context, behind map[*path]instant) {
 func (m *matcher) offerMissed(sub *subscription) {
 	for _, at := range sub.postings {
 		m.offer(sub, at.path, from(at.path.hits[at.hash], sub.since), dueByKey)
-		m.offer(sub, at.path, from(at.path.untraced, sub.since), dueWide)
+		m.offerUntraced(sub, at.path, from(at.path.untraced, sub.since))
 	}
 }

@@ -112,7 +112,7 @@ func TestADelayedDoubtfulChangeEndsItsTicketOnTime(t *testing.T) {
 	insertAt := func(stamp instant) []*change {
 		return []*change{{Change: feed.Change{Op: feed.Insert}, batch: &batch{stamp: stamp}}}
 	}
-	if sub.meet(tasks, insertAt(first)) == nil || sub.meet(tasks, insertAt(first+1)) != nil {
+	if sub.meet(tasks, insertAt(first), dueByKey) == nil || sub.meet(tasks, insertAt(first+1), dueByKey) != nil {
 		t.Error("the first insert must signal at once, and the second must not")
 	}
 	if sub.expires != (first + 1).add(timedLife) {

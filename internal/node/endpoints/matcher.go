@@ -97,7 +97,7 @@ func (m *matcher) move(sub *subscription, next state) {
 	switch next {
 	case waiting:
 		m.open[sub] = struct{}{}
-	case dueWide, dueByKey:
+	case dueUnsure, dueWide, dueByKey:
 		sub.dueAt = m.latest
 		m.pacer.add(sub, m.latest)
 	case ended:
@@ -215,7 +215,7 @@ func (m *matcher) notify(p *path, t *trail) {
 	}
 	for hash := range p.waiting {
 		for _, sub := range p.subscribers(hash) {
-			m.offer(sub, p, t.untraced, dueWide)
+			m.offerUntraced(sub, p, t.untraced)
 		}
 	}
 }
@@ -225,10 +225,16 @@ func (m *matcher) offer(sub *subscription, p *path, changes []*change, due state
 	if due <= sub.state {
 		return
 	}
-	if c := sub.meet(p.table(), changes); c != nil {
+	if c := sub.meet(p.table(), changes, due); c != nil {
 		sub.cause, _ = c.causeOn(p)
 		m.move(sub, due)
 	}
+}
+
+// offerUntraced offers changes that may have any key on a path.
+func (m *matcher) offerUntraced(sub *subscription, p *path, changes []*change) {
+	m.offer(sub, p, changes, dueWide)
+	m.offer(sub, p, changes, dueUnsure)
 }
 
 func (m *matcher) evict() {
@@ -246,7 +252,7 @@ func (m *matcher) sweep() {
 	isBlind := m.Engine.IsStale() || m.unconfirmed != nil
 	for sub := range m.open {
 		if sub.expires <= now || isBlind && sub.since.add(timedLife) <= now {
-			m.move(sub, dueWide)
+			m.move(sub, dueUnsure)
 		}
 		if sub.state.isDue() && !sub.knowsQueue && sub.dueAt.add(queuedAfter) <= now {
 			sub.tellQueued()
@@ -265,7 +271,7 @@ func (m *matcher) sendSignals() {
 	now := m.now()
 	for sub := range m.pacer.ready(now) {
 		m.counts.signals.Add(1)
-		if sub.state == dueWide {
+		if sub.state != dueByKey {
 			m.counts.wideSignals.Add(1)
 		}
 		m.Record.noteSignal(sub, now)

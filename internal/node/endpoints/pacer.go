@@ -11,8 +11,10 @@ import (
 const (
 	// burstTime is for how long a lane may save the whole share.
 	burstTime = 100 * time.Millisecond
-	// The first lane has the costs below firstLaneCost. There are enough lanes for [mostCost].
-	firstLaneCost, laneCount = 8 * time.Millisecond, 13
+	// The first lane has all costs below firstLaneCost. Such short times vary by far more than a
+	// factor of two, which would scatter one crowd over several lanes, with uneven turns. There are
+	// enough lanes for [mostCost].
+	firstLaneCost, laneCount = 64 * time.Millisecond, 10
 	// answerTime is how long, beyond twice its cost, a signal may go without any page's return.
 	answerTime = time.Second
 	// calmTime is for how long after the last wait of a signal the backend may still have a queue.
@@ -50,28 +52,32 @@ type pacer struct {
 // overdraw its lane's balance, and the next one waits until that is repaid. So a route of 5 s holds
 // up its own lane for 5 s, while the others go on.
 type lane struct {
-	balance     time.Duration // of the backend's time
-	sent        int
-	byKey, wide queue
+	balance time.Duration // of the backend's time
+	// queues has one for each due state, from the most urgent. offers counts the turns of each.
+	queues [3]queue
+	offers [3]int
 }
 
-func (l *lane) length() int { return l.byKey.length + l.wide.length }
+func (l *lane) length() int { return l.queues[0].length + l.queues[1].length + l.queues[2].length }
 
-func (l *lane) queueOf(due state) *queue {
-	if due == dueByKey {
-		return &l.byKey
-	}
-	return &l.wide
-}
+func (l *lane) queueOf(due state) *queue { return &l.queues[dueByKey-due] }
 
-// next returns the subscription whose turn it is. Signals by key go first, but the others keep a
-// quarter. The lane is not empty.
+// next returns the subscription whose turn it is, or nil. A more urgent queue goes first, but
+// leaves every fourth turn to those after it.
 func (l *lane) next() *subscription {
-	l.sent++
-	if l.byKey.length == 0 || l.wide.length > 0 && l.sent%4 == 0 {
-		return l.wide.next()
+	after := l.length()
+	for i := range l.queues {
+		q := &l.queues[i]
+		if q.length == 0 {
+			continue
+		}
+		after -= q.length
+		l.offers[i]++
+		if after == 0 || l.offers[i]%4 != 0 {
+			return q.next()
+		}
 	}
-	return l.byKey.next()
+	return nil
 }
 
 func newPacer(limit int) *pacer {

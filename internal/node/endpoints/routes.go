@@ -122,7 +122,7 @@ func (r *Record) noteSignal(sub *subscription, now instant) {
 		}
 	})
 	// Old tickets wait after each restart, which is not their route's fault.
-	if waited > longWait && sub.state == dueByKey {
+	if waited > longWait && sub.state != dueUnsure {
 		r.notes.add(time.Now(), waitsFinding(cmp.Or(r.nameOf(id), "a route of another node")))
 	}
 }

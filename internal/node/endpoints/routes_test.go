@@ -74,7 +74,7 @@ func TestARouteWhoseViewersWaitLongGetsAFinding(t *testing.T) {
 		due      state
 		waited   time.Duration
 		findings int
-	}{{dueByKey, 9 * time.Second, 0}, {dueByKey, 11 * time.Second, 1}, {dueWide, time.Minute, 0}} {
+	}{{dueByKey, 9 * time.Second, 0}, {dueByKey, 11 * time.Second, 1}, {dueWide, time.Minute, 1}, {dueUnsure, time.Minute, 0}} {
 		var record Record
 		sub := &subscription{state: c.due}
 		sub.route.Store(routeID("/tasks"))

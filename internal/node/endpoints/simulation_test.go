@@ -116,7 +116,7 @@ func (s *simulation) open(id int) {
 		s.tabs = append(s.tabs, tab)
 		s.subscribe(tab, cmp.Or(c.loadTime, c.cost), arrival{})
 		if c.isDue {
-			s.makeDue(tab, dueWide)
+			s.makeDue(tab, dueUnsure)
 		}
 	}
 	if c.writeEvery == 0 {

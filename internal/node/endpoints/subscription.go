@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/hub"
 	"github.com/tidewire/tidewire/internal/node/source"
@@ -26,12 +27,14 @@ type state uint8
 const (
 	arriving state = iota // The matcher has not seen it.
 	waiting               // No change has concerned it.
-	dueWide               // It waits for its turn, and still for a change by key, which goes first.
-	dueByKey              // It only waits for its turn.
+	// In the next three it waits for its turn, and each goes before the one above it.
+	dueUnsure // It has expired, or may have missed a change, as after a restart.
+	dueWide   // A row has changed in a table that it follows whole, or one whose key is unknown.
+	dueByKey  // A row with one of its keys has changed.
 	ended
 )
 
-func (s state) isDue() bool { return s == dueWide || s == dueByKey }
+func (s state) isDue() bool { return dueUnsure <= s && s <= dueByKey }
 
 // cause says why a subscription is due: rows with a hash on a path have changed. The hash is zero
 // if it is not known. The zero value stands for the timer.
@@ -169,12 +172,15 @@ func (sub *subscription) tellQueued() {
 	})
 }
 
-// meet returns the first of some changes of a table that makes the subscription due, or nil.
+// meet returns the first of some changes of a table that puts sub into a due state, or nil.
 // Doubtful changes may form a loop, so they do that only once in [clockLife] for a connection. In
 // between, each makes the subscription expire within [timedLife].
-func (sub *subscription) meet(table row.Name, changes []*change) *change {
+func (sub *subscription) meet(table row.Name, changes []*change, due state) *change {
 	written, doubts := sub.ownWrites[table], sub.service.doubts
 	for _, c := range changes {
+		if due == dueWide && c.Op == feed.Invalidate {
+			continue // It names no row, so it only makes the subscription unsure.
+		}
 		last, hasDoubted := doubts[sub.client]
 		switch origin := written.originOf(c); {
 		case origin == foreign:

@@ -101,6 +101,8 @@ export class Follower {
   /** It is undefined before the first fetch has ended, and after `forget`. */
   #coverage: Coverage | undefined
   #tickets: readonly Ticket[] = []
+  /** The tickets that a signal has ended since the last fetch. */
+  #signalledTickets: readonly Ticket[] = []
   /** The refetch that a signal, or an unusable ticket, has asked for. */
   #outdated: Due | undefined
   /** The refetch in progress. */
@@ -215,10 +217,8 @@ export class Follower {
       this.#isQueued = false
     }
     const fresh = tickets.map((ticket) => ({ ...ticket, heldMs: this.#heldMs }))
-    // The next poll may be minutes away. An older ticket gets a turn as soon as the server is back.
-    const isUncovered = coverage === 'failed' || tickets.some(isNone)
-    const older = isUncovered ? this.#tickets.filter((ticket) => !isNone(ticket)) : []
-    this.#follow(coverage, [...older, ...fresh])
+    this.#follow(coverage, [...this.#ticketsToKeep(outcome), ...fresh])
+    this.#signalledTickets = []
     this.#heldMs = undefined
     if (coverage === 'failed' && wasOutdated) this.#retry(endedAt)
   }
@@ -307,6 +307,18 @@ export class Follower {
     )
   }
 
+  /**
+   * Returns the earlier tickets that stand in for those which a fetch has failed to bring. A retry
+   * may be minutes away, while such a ticket gets a turn as soon as there is one. One that was
+   * signalled is due at once, so it replaces only a retry that could take over 30 s.
+   */
+  #ticketsToKeep({ coverage, tickets }: Outcome): Ticket[] {
+    const hasNone = tickets.some(isNone)
+    if (!hasNone && coverage !== 'failed') return []
+    const signalled = hasNone && this.#periodMs > POLL_MS ? this.#signalledTickets : []
+    return [...signalled, ...this.#tickets].filter((ticket) => !isNone(ticket))
+  }
+
   #follow(coverage: Coverage | undefined, tickets: readonly Ticket[]): void {
     this.#coverage = coverage
     this.#tickets = tickets
@@ -342,6 +354,7 @@ export class Follower {
       if (this.#outdated?.reason !== 'signal') {
         this.#outdated = { reason: 'signal', at: performance.now() + GATHER_MS, cause: signal.cause }
       }
+      this.#signalledTickets = this.#tickets
       this.#tickets = []
       if (this.#cancels) this.#subscribe()
     }

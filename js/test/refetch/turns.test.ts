@@ -139,6 +139,20 @@ describe('a page that waits for its turn', () => {
     expect(site.seen).toEqual({ state: 'live', isOverdue: false })
   })
 
+  it.each([
+    [100 * SPREAD_MS, ['t1']],
+    [0, []],
+  ])(
+    'with a spread of %i ms, presents %j for another turn if its refetch brings no ticket',
+    async (spreadMs, tickets) => {
+      const site = await open(1, spreadMs)
+      site.script = () => ({ ticket: 'none' })
+      site.change()
+      await pass(500)
+      expect([site.requests.length, site.tickets]).toEqual([1, tickets])
+    },
+  )
+
   it('polls if the node goes', async () => {
     const site = await open(1, 0)
     site.queue()

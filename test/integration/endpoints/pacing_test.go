@@ -18,6 +18,7 @@ func (s *site) postTook(tookMs string) (status int, ticket string) {
 	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.URL+"/v1/tickets", strings.NewReader(body))
 	check(s.t, err)
 	request.Header.Set("Authorization", "Bearer "+backendKey)
+	request.Header.Set("Tidewire-Route", "/tasks")
 	request.Header.Set("Tidewire-Took-Ms", tookMs)
 	response, err := s.HTTP.Client().Do(request)
 	check(s.t, err)
