@@ -111,3 +111,8 @@ await build({
   minifyIdentifiers: true,
 })
 await compress(pageScript, 'script')
+
+// Each adapter serves the script from its own package. The npm package gets it when that is built.
+for (const folder of ['endpoints', 'php/resources', 'python/tidewire', 'ruby/lib/tidewire']) {
+  copyFileSync(pageScript, path(`${folder}/page.min.js`))
+}
