@@ -4,6 +4,8 @@ package adapters_test
 
 import (
 	"net/http"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,26 +13,16 @@ import (
 )
 
 var failureChecks = []check{
-	{"refusing and slow", pausesAfterFailures},
-	{"dead", outlivesTheServer},
-}
-
-// script returns the page's script, once the adapter has it.
-func (s *site) script(t *testing.T) (got response) {
-	t.Helper()
-	testenv.Eventually(t, "the script", func() bool {
-		got = s.once(t, "/_tidewire.js")
-		return got.StatusCode != http.StatusServiceUnavailable
-	})
-	equal(t, "the script's status", got.StatusCode, http.StatusOK)
-	return got
+	{"lagging", pausesForASlowServer},
+	{"too large", pausesAfterAnyStatus},
+	{"start in an outage", startsInAnOutage},
 }
 
 // servesWithoutTickets checks that a page and JSON are complete, and have the ticket none.
 func servesWithoutTickets(t *testing.T, s *site) {
 	t.Helper()
 	page := s.once(t, "/page/plain?v=1")
-	hasTags(t, page, pageOf("a1"))
+	hasTagsAt(t, page, markedPageOf("a1"), s.root)
 	equal(t, "the page's ticket", page.ticket(), "none")
 	data := s.once(t, "/tasks/team?v=1", live)
 	equal(t, "the status of JSON", data.StatusCode, http.StatusOK)
@@ -40,36 +32,63 @@ func servesWithoutTickets(t *testing.T, s *site) {
 	}
 }
 
-// awaitFailure sends requests until the adapter has asked for a ticket in vain, and returns when.
-func awaitFailure(t *testing.T, s *site, c condition) time.Time {
+// pausesAfter checks that an adapter which has met a failure does not ask again at once.
+func pausesAfter(t *testing.T, s *site, c condition) {
 	t.Helper()
 	s.gateway.become(c)
+	defer s.gateway.become(healthy)
 	pace := time.Tick(100 * time.Millisecond)
 	testenv.Eventually(t, "a request for a ticket", func() bool {
 		<-pace
 		servesWithoutTickets(t, s)
 		return len(s.gateway.failed()) > 0
 	})
-	return s.gateway.failed()[0]
-}
-
-// The slow server never answers, so any response shows that the adapter has a timeout.
-func pausesAfterFailures(t *testing.T, s *site) {
-	defer s.gateway.become(healthy)
-	refused := awaitFailure(t, s, refusing)
-	late := awaitFailure(t, s, slow)
+	servesWithoutTickets(t, s)
 	// A busy machine can only lengthen the pause. A store may count it in whole seconds.
-	if pause := late.Sub(refused); pause < 4*time.Second {
-		t.Errorf("the adapter asked again after %v, want 5 s", pause)
+	if asked := s.gateway.failed(); len(asked) > 1 && asked[1].Sub(asked[0]) < 4*time.Second {
+		t.Errorf("the adapter asked again after %v, want 5 s", asked[1].Sub(asked[0]))
 	}
 }
 
-func outlivesTheServer(t *testing.T, s *site) {
-	s.gateway.registrationOf(t, s.get(t, "/page/plain?v=1"))
-	script := s.script(t)
-	s.gateway.stop()
-	servesWithoutTickets(t, s)
-	equal(t, "the ticket of a page that writes", s.once(t, "/page/count?v=9").ticket(), "paused")
-	equal(t, "the ticket of a refresh that writes", s.once(t, "/page/seen?v=9", refresh).ticket(), "none")
-	equal(t, "the script is kept", s.once(t, "/_tidewire.js").body == script.body, true)
+// The check uses a process of its own, so that no later one waits for the end of its pause.
+func pausesAfterAnyStatus(t *testing.T, s *site) {
+	pausesAfter(t, s.another(t), tooLarge)
+}
+
+// Each answer comes well before the timeout. The requests keep all of the fixture's workers busy.
+func pausesForASlowServer(t *testing.T, s *site) {
+	if !s.hasWorkers {
+		t.Skip("a wait occupies no worker")
+	}
+	s.get(t, "/tasks/team?v=1", live)
+	s.gateway.become(lagging)
+	defer s.gateway.become(healthy)
+	var hasPaused atomic.Bool
+	var visitors sync.WaitGroup
+	for range maxWorkers {
+		visitors.Go(func() {
+			for i := 0; i < 60 && !hasPaused.Load(); i++ {
+				got, err := s.try(http.MethodGet, "/tasks/team?v=1", live)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				if got.ticket() == "none" {
+					hasPaused.Store(true)
+				}
+			}
+		})
+	}
+	visitors.Wait()
+	equal(t, "the adapter has paused", hasPaused.Load(), true)
+}
+
+// The server never answers, so any response shows that the adapter has a timeout.
+func startsInAnOutage(t *testing.T, s *site) {
+	s.gateway.become(hanging)
+	defer s.gateway.become(healthy)
+	mounted := s.another(t, "FIXTURE_ROOT=/app")
+	mounted.root = "/app"
+	servesTheScript(t, mounted)
+	pausesAfter(t, mounted, hanging)
 }

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -33,10 +34,16 @@ const (
 	publicURL = "http://127.0.0.1:8080/a&b"
 )
 
+const maxWorkers = 8
+
 // fixture describes the application of one adapter.
 type fixture struct {
 	// command returns the program and its arguments. It skips the test if that is not installed.
 	command func(t testing.TB, port string) []string
+	// testClient returns a command that prints /page/plain?v=1, which it gets as a test would.
+	testClient func(t testing.TB) []string
+	// hasWorkers declares that a wait for a ticket occupies one of at most maxWorkers.
+	hasWorkers bool
 	// schema has statements that create further tables, on any database.
 	schema string
 	// onlyPostgres declares that the driver has no other database.
@@ -60,18 +67,21 @@ type fixture struct {
 // site is a fixture that runs, with its database and its Tidewire.
 type site struct {
 	fixture
-	url     string
 	db      *app.Database
 	node    *app.Server
 	gateway *gateway
+
+	// These belong to one process of the fixture.
+	url    string
+	root   string // where the application is mounted
+	dir    string
+	output *testenv.Buffer
 }
 
 // start runs a fixture on a new database. Task n belongs to team n, and has the title "an".
 func start(t testing.TB, f fixture, kind app.Kind) *site {
 	t.Helper()
-	port := testenv.FreePort(t)
-	command := f.command(t, port)
-	s := &site{fixture: f, url: "http://127.0.0.1:" + port, db: app.NewDatabase(t, kind)}
+	s := &site{fixture: f, db: app.NewDatabase(t, kind)}
 	s.createTables()
 	s.node = app.Start(t, tidewire.Options{
 		Database: s.db.Open(app.OpenOptions{}),
@@ -82,14 +92,27 @@ func start(t testing.TB, f fixture, kind app.Kind) *site {
 	})
 	s.gateway = newGateway(t, s.node.HTTP.Config.Handler)
 	s.awaitFeed(t)
+	return s.another(t)
+}
 
+// another runs one more process of the fixture, with some other variables, on the same servers.
+func (s *site) another(t testing.TB, variables ...string) *site {
+	t.Helper()
+	port := testenv.FreePort(t)
+	other := &site{fixture: s.fixture, db: s.db, node: s.node, gateway: s.gateway}
+	other.url = "http://127.0.0.1:" + port
+	other.dir = t.TempDir()
+	other.output = launch(t, s.command(t, port), port, append(s.environment(other.dir), variables...))
+	return other
+}
+
+func (s *site) environment(dir string) []string {
 	source := s.db.Source
-	if kind == app.SQLite {
+	if s.db.Kind == app.SQLite {
 		source = "sqlite://" + source
 	}
-	launch(t, command, port, "DATABASE_URL="+source, "FIXTURE_DIR="+t.TempDir(),
+	return append(os.Environ(), "DATABASE_URL="+source, "FIXTURE_DIR="+dir, "FIXTURE_ROOT=", "TIDEWIRE_ENABLED=",
 		"TIDEWIRE_URL="+s.gateway.URL, "TIDEWIRE_KEY="+backendKey, "TIDEWIRE_PUBLIC_URL="+publicURL)
-	return s
 }
 
 const teams = 50
@@ -104,6 +127,7 @@ func (s *site) createTables() {
 	s.db.Exec(`CREATE TABLE tasks (id integer PRIMARY KEY, team_id integer NOT NULL, token ` + uuid + `,
 			title varchar(200) NOT NULL, views integer NOT NULL DEFAULT 0, seen_at timestamp);
 		CREATE TABLE members (id integer PRIMARY KEY, name varchar(200) NOT NULL);
+		CREATE TABLE people (id integer PRIMARY KEY, name varchar(200), last_seen_at timestamp);
 		CREATE TABLE marks (id integer PRIMARY KEY, n integer);
 		INSERT INTO members VALUES (1, 'a'), (2, 'b');
 		INSERT INTO marks VALUES (1, 0)`)
@@ -129,14 +153,14 @@ const supervisor = `set -eu
 { "$@" || true; kill -KILL 0; } &
 read -r _ || kill -KILL 0`
 
-// launch runs a command until the test ends, and returns when it listens.
-func launch(t testing.TB, command []string, port string, env ...string) {
+// launch runs a command until the test ends, and returns its output when it listens.
+func launch(t testing.TB, command []string, port string, env []string) *testenv.Buffer {
 	t.Helper()
-	var output testenv.Buffer
+	output := new(testenv.Buffer)
 	process := exec.Command("sh", append([]string{"-c", supervisor, "fixture"}, command...)...)
-	process.Env = append(append(os.Environ(), "PORT="+port), env...)
-	process.Stdout = &output
-	process.Stderr = &output
+	process.Env = append(env, "PORT="+port)
+	process.Stdout = output
+	process.Stderr = output
 	process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	stdin, err := process.StdinPipe()
 	must(t, err)
@@ -163,6 +187,17 @@ func launch(t testing.TB, command []string, port string, env ...string) {
 		conn, err := net.Dial("tcp", "127.0.0.1:"+port)
 		return err == nil && conn.Close() == nil
 	})
+	return output
+}
+
+// logged waits until the fixture's output has a pattern, and returns how often.
+func (s *site) logged(t testing.TB, pattern string) (count int) {
+	t.Helper()
+	testenv.Eventually(t, "the log has "+pattern, func() bool {
+		count = len(regexp.MustCompile(pattern).FindAllString(s.output.String(), -1))
+		return count > 0
+	})
+	return count
 }
 
 // response is an answer of the fixture, with its body as it was sent.
@@ -171,7 +206,16 @@ type response struct {
 	body string
 }
 
-func (r response) ticket() string { return r.Header.Get("Tidewire-Ticket") }
+// ticket returns the ticket in the header, or else the one in the page.
+func (r response) ticket() string {
+	if ticket := r.Header.Get("Tidewire-Ticket"); ticket != "" {
+		return ticket
+	}
+	if meta := metaTag.FindStringSubmatch(r.body[max(0, len(r.body)-4096):]); meta != nil {
+		return meta[1]
+	}
+	return ""
+}
 
 // browser follows no redirect, and neither asks for compression nor undoes it.
 var browser = &http.Client{
@@ -188,7 +232,7 @@ const (
 
 // open sends a request with headers such as "Accept: text/html", and leaves its body unread.
 func (s *site) open(method, path string, headers ...string) (*http.Response, error) {
-	request, err := http.NewRequest(method, s.url+path, nil)
+	request, err := http.NewRequest(method, s.url+s.root+path, nil)
 	if err != nil {
 		return nil, err
 	}

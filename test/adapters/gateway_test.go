@@ -19,10 +19,13 @@ type condition string
 
 const (
 	healthy  condition = "healthy"
-	direct   condition = "direct"   // It is healthy, and the gateway spends no time on notes.
-	refusing condition = "refusing" // It answers with status 401.
-	slow     condition = "slow"     // It does not answer before the adapter has left.
+	direct   condition = "direct"    // It is healthy, and the gateway spends no time on notes.
+	lagging  condition = "lagging"   // It answers after lag.
+	tooLarge condition = "too large" // It answers with status 413.
+	hanging  condition = "hanging"   // It does not answer before the adapter has left.
 )
+
+const lag = 100 * time.Millisecond
 
 type statement struct {
 	SQL    string `json:"sql"`
@@ -46,7 +49,8 @@ type gateway struct {
 	mu        sync.Mutex // guards below
 	condition condition
 	issued    map[string]registration // by ticket
-	failures  []time.Time             // when each request for a ticket arrived that was made to fail
+	answer    string
+	failures  []time.Time // when each request for a ticket arrived that was made to fail
 }
 
 func newGateway(t testing.TB, node http.Handler) *gateway {
@@ -75,11 +79,20 @@ func (g *gateway) failed() []time.Time {
 	return g.failures
 }
 
+// takeAnswer returns the ticket that Tidewire has last given, once.
+func (g *gateway) takeAnswer() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	answer := g.answer
+	g.answer = ""
+	return answer
+}
+
 // admit returns the condition that a request meets.
 func (g *gateway) admit(r *http.Request) condition {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if (g.condition == refusing || g.condition == slow) && r.Method == http.MethodPost {
+	if (g.condition == tooLarge || g.condition == hanging) && r.Method == http.MethodPost {
 		g.failures = append(g.failures, time.Now())
 	}
 	return g.condition
@@ -89,10 +102,13 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body) // Tidewire rejects a part of a body.
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	switch g.admit(r) {
-	case refusing:
-		http.Error(w, "refused", http.StatusUnauthorized)
-	case slow:
+	case tooLarge:
+		http.Error(w, "too large", http.StatusRequestEntityTooLarge)
+	case hanging:
 		<-r.Context().Done()
+	case lagging:
+		time.Sleep(lag)
+		g.node.ServeHTTP(w, r)
 	case direct:
 		g.node.ServeHTTP(w, r)
 	case healthy:
@@ -113,6 +129,7 @@ func (g *gateway) note(header http.Header, request, answer []byte) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.issued[noted.Ticket] = noted
+	g.answer = noted.Ticket
 }
 
 // registrationOf returns the request for which Tidewire has issued a response's ticket.

@@ -3,9 +3,7 @@
 package adapters_test
 
 import (
-	"compress/gzip"
 	"html"
-	"io"
 	"net/http"
 	"regexp"
 	"slices"
@@ -14,47 +12,62 @@ import (
 )
 
 var pageChecks = []check{
+	{"script", servesTheScript},
 	{"page", addsTheTags},
 	{"refresh", refreshesAPage},
 	{"redirect", reportsARedirect},
 	{"gzip", keepsCompression},
-	{"nonce", copiesTheNonce},
-	{"latin1", keepsTheEncoding},
 	{"etag", keepsConditionalRequests},
-	{"others", leavesOtherHTMLAlone},
-	{"writes", pausesAPageThatWrites},
+	{"post", leavesAPostAlone},
+	{"time", allowsAWriteOfATime},
 	{"session", keepsTheSession},
 }
 
-func pageOf(titles string) string {
-	return "<!doctype html><html><head><title>Café</title></head><body><p>" + titles + "</p></body></html>"
-}
-
-var (
-	scriptTag = regexp.MustCompile(`<head><script src="/_tidewire\.js"(?: nonce="([^"]*)")?></script>`)
-	metaTag   = regexp.MustCompile(`<meta name="tidewire" content="([^"]*)" data-url="([^"]*)"></head>`)
+const (
+	scriptPath = "/_tidewire/script"
+	scriptMark = "{script}"
 )
 
-// hasTags checks that a response is a page with the two tags, and returns the script's nonce.
+// markedPageOf returns the fixtures' page, with a mark where the script's tag belongs.
+func markedPageOf(titles string) string {
+	return "<!doctype html><html><head>" + scriptMark + "<title>Café</title></head><body><p>" + titles + "</p></body></html>"
+}
+
+func pageOf(titles string) string { return strings.Replace(markedPageOf(titles), scriptMark, "", 1) }
+
+var (
+	scriptTag = regexp.MustCompile(`<script src="([^"]*)` + scriptPath + `"(?: nonce="([^"]*)")?></script>`)
+	metaTag   = regexp.MustCompile(`<meta name="tidewire" content="([^"]*)" data-url="([^"]*)">$`)
+)
+
+// hasTags checks that a response is a page with the script first in its head and the ticket last,
+// and returns the script's nonce.
 func hasTags(t *testing.T, got response, page string) (nonce string) {
+	t.Helper()
+	return hasTagsAt(t, got, strings.Replace(page, "<head>", "<head>"+scriptMark, 1), "")
+}
+
+// hasTagsAt is hasTags for a page that marks the script's place, of an application below a root.
+func hasTagsAt(t *testing.T, got response, marked, root string) (nonce string) {
 	t.Helper()
 	script := scriptTag.FindStringSubmatch(got.body)
 	meta := metaTag.FindStringSubmatch(got.body)
 	if got.StatusCode != http.StatusOK || script == nil || meta == nil {
 		t.Fatalf("status %d, want a page with both tags:\n%.2000s", got.StatusCode, got.body)
 	}
+	equal(t, "the script's root", script[1], root)
 	equal(t, "the ticket in the page", meta[1], got.ticket())
 	equal(t, "data-url", html.UnescapeString(meta[2]), publicURL)
 	equal(t, "data-url is escaped", meta[2] != publicURL, true)
-	equal(t, "the rest of the page", strings.NewReplacer(script[0], "<head>", meta[0], "</head>").Replace(got.body), page)
-	return script[1]
+	if rest := strings.NewReplacer(script[0], scriptMark, meta[0], "").Replace(got.body); rest != marked {
+		t.Errorf("the page = %.2000q, want %.2000q", rest, marked)
+	}
+	return script[2]
 }
 
 func servesTheScript(t *testing.T, s *site) {
-	s.gateway.become(refusing)
-	equal(t, "status without a copy", s.once(t, "/_tidewire.js").StatusCode, http.StatusServiceUnavailable)
-	s.gateway.become(healthy)
-	got := s.script(t)
+	got := s.once(t, scriptPath)
+	equal(t, "status", got.StatusCode, http.StatusOK)
 	equal(t, "the body is Tidewire's script", got.body == s.ask(http.MethodGet, "/v1/page.js", nil).Body.String(), true)
 	equal(t, "the type is JavaScript", strings.Contains(got.Header.Get("Content-Type"), "javascript"), true)
 	equal(t, "max-age=3600", got.lists("Cache-Control", "max-age=3600"), true)
@@ -92,22 +105,8 @@ func reportsARedirect(t *testing.T, s *site) {
 func keepsCompression(t *testing.T, s *site) {
 	got := s.get(t, "/page/gzip?v=1", "Accept-Encoding: gzip, deflate, br, zstd")
 	equal(t, "Content-Encoding", got.Header.Get("Content-Encoding"), "gzip")
-	reader, err := gzip.NewReader(strings.NewReader(got.body))
-	must(t, err)
-	body, err := io.ReadAll(reader)
-	must(t, err)
-	hasTags(t, response{got.Response, string(body)}, pageOf("a1"))
+	hasTags(t, unzipped(t, got), pageOf("a1"))
 	hasTags(t, s.get(t, "/page/gzip?v=1"), pageOf("a1"))
-}
-
-func copiesTheNonce(t *testing.T, s *site) {
-	got := s.get(t, "/page/nonce?v=1")
-	equal(t, "nonce", hasTags(t, got, pageOf("a1")), "c2NyaXB0")
-	equal(t, "the policy", got.Header.Get("Content-Security-Policy"), "style-src 'nonce-c3R5bGU='; script-src 'nonce-c2NyaXB0'")
-}
-
-func keepsTheEncoding(t *testing.T, s *site) {
-	hasTags(t, s.get(t, "/page/latin1?v=1"), strings.Replace(pageOf("a1"), "é", "\xe9", 1))
 }
 
 func keepsConditionalRequests(t *testing.T, s *site) {
@@ -115,31 +114,18 @@ func keepsConditionalRequests(t *testing.T, s *site) {
 	unchanged := s.get(t, "/page/etag?v=1", condition)
 	equal(t, "status", unchanged.StatusCode, http.StatusNotModified)
 	equal(t, "body", unchanged.body, "")
-	hasTags(t, s.get(t, "/page/etag?v=1", condition, refresh), pageOf("a1"))
+	hasTags(t, s.get(t, "/page/etag?v=1", `If-None-Match: "tidewire"`, refresh), pageOf("a1"))
 }
 
-func leavesOtherHTMLAlone(t *testing.T, s *site) {
+func leavesAPostAlone(t *testing.T, s *site) {
 	posted, err := s.try(http.MethodPost, "/page/plain?v=1")
 	must(t, err)
-	for _, c := range []struct {
-		name string
-		got  response
-		want string
-	}{
-		{"a POST", posted, pageOf("a1")},
-		{"an attachment", s.get(t, "/page/attachment?v=1"), pageOf("a1")},
-		{"a fragment", s.get(t, "/page/fragment?v=1"), "<p>a1</p>"},
-	} {
-		equal(t, "the body of "+c.name, c.got.body, c.want)
-		equal(t, "the ticket of "+c.name, c.got.ticket(), "")
-	}
+	equal(t, "body", posted.body, pageOf("a1"))
+	equal(t, "ticket", posted.ticket(), "")
 }
 
-func pausesAPageThatWrites(t *testing.T, s *site) {
-	counted := s.get(t, "/page/count?v=9")
-	hasTags(t, counted, pageOf("a9"))
-	equal(t, "the ticket of a page that counts", counted.ticket(), "paused")
-
+// The framework writes the time in its own way.
+func allowsAWriteOfATime(t *testing.T, s *site) {
 	seen := s.get(t, "/page/seen?v=10")
 	s.gateway.registrationOf(t, seen)
 	equal(t, "a page that writes a time is paused", seen.ticket() == "paused", false)

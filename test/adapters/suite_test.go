@@ -19,7 +19,7 @@ type check struct {
 	run  func(*testing.T, *site)
 }
 
-// conform runs all checks on PostgreSQL, and one on each other database.
+// conform runs all checks on PostgreSQL, the cases also on SQLite, and one check on MySQL.
 func conform(t *testing.T, f fixture) {
 	f.command(t, "0") // A missing program skips the whole test.
 	t.Parallel()
@@ -31,9 +31,13 @@ func conform(t *testing.T, f fixture) {
 			t.Skip("the driver cannot sign in to MariaDB")
 		}
 		checks := []check{{"integer", signalsByInteger}}
-		if kind == app.Postgres {
-			// The first check needs an adapter without the script, and the last ends Tidewire.
-			checks = slices.Concat([]check{{"script", servesTheScript}}, checks, ticketChecks, pageChecks, f.own, failureChecks)
+		// The outage comes last, because it ends Tidewire.
+		cases, outage := []check{{"cases", passesTheCases}}, []check{{"outage", passesTheOutage}}
+		switch kind {
+		case app.Postgres:
+			checks = slices.Concat(checks, cases, ticketChecks, pageChecks, f.own, failureChecks, offChecks, outage)
+		case app.SQLite:
+			checks = slices.Concat(checks, cases, outage)
 		}
 		s := start(t, f, kind)
 		for _, c := range checks {
