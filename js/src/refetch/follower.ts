@@ -1,14 +1,14 @@
 import { inDevelopment, reportMistake } from '../util/development.js'
 import { type Coverage, hasChanged, type Outcome } from './answers.js'
 import type { Budget } from './budget.js'
+import { Pace, POLL_MS } from './pace.js'
 import { NO_TICKET, type Signal, type Signals, type Ticket } from './signals.js'
 
 /** The least time between the starts of two refetches, unless the application chooses another. */
 export const INTERVAL_MS = 1000
 /** Signals of one commit arrive within this time. */
 export const GATHER_MS = 20
-/** The greatest age of data without a working ticket, and with one, if the backend keeps up. */
-const POLL_MS = 30_000
+/** The greatest age of data with a working ticket, if the backend keeps up. */
 const MAX_TRUST_MS = 300_000
 /** The server has forgotten a signal after this time. */
 const MAX_HELD_MS = 60_000
@@ -88,15 +88,12 @@ export interface Page {
  * trusted for a time, since it may miss something, such as a read through a pool that is not
  * traced. The query is then checked, while its tickets stay subscribed. Trust begins at 30 s,
  * doubles with each check that finds nothing new, and begins again after one that does.
- *
- * The server paces signals, but not polls, checks and retries. It says over which time its pages
- * must spread those. If 2,000 pages take the backend 200 s, each polls at a random moment within
- * 200 s of an outage's start, and then every 200 s.
  */
 export class Follower {
   readonly subject: Subject
 
   readonly #page: Page
+  readonly #pace: Pace
   readonly #intervalMs: number
   /** It is undefined before the first fetch has ended, and after `forget`. */
   #coverage: Coverage | undefined
@@ -115,16 +112,6 @@ export class Follower {
   #endedAt = 0
   /** The page's activity when the last fetch ended. */
   #activity = 0
-  /** Timers run for this share of their time, which spreads pages and leaves time to respond. */
-  #share = 1
-  /** It is between 0 and 1, and gives the query its place in the server's spread. */
-  #place = 0
-  /** The longest spread since the last fetch. A shorter one would make many pages due at once. */
-  #longestSpreadMs = 0
-  /** The last time at which the data is known to have been current, unless a ticket was working. */
-  #currentAt = 0
-  /** Whether the server has said that the query waits for its turn, since it last got data. */
-  #isQueued = false
   /** For how long the page has delayed the refetch in progress after its signal. */
   #heldMs: number | undefined
   #trustMs: number
@@ -136,6 +123,7 @@ export class Follower {
   /** A subject that cannot compare its data gives no reason for distrust, so it is `blind`. */
   constructor(page: Page, subject: Subject, { intervalMs = INTERVAL_MS, isBlind = false }) {
     this.#page = page
+    this.#pace = new Pace(page.signals)
     this.subject = subject
     this.#intervalMs = intervalMs
     this.#trustMs = isBlind ? MAX_TRUST_MS : POLL_MS
@@ -154,10 +142,7 @@ export class Follower {
 
   /** When the data will have been in doubt for 30 s because the backend is busy, or Infinity. */
   get overdueAt(): number {
-    if (this.#isQueued) return this.#currentAt + POLL_MS
-    const { lostAt, resumedAt } = this.#page.signals
-    const isInDoubt = this.#activeState() === 'polled' || performance.now() < resumedAt
-    return isInDoubt && this.#periodMs > POLL_MS ? Math.max(this.#currentAt, lostAt) + POLL_MS : Infinity
+    return this.#pace.overdueAt(this.#activeState() === 'polled')
   }
 
   /** Subscribes to the tickets, and lets the query refetch. */
@@ -208,14 +193,9 @@ export class Follower {
     this.#running = undefined
     this.#outdated = undefined
     this.#endedAt = endedAt
-    this.#share = 0.82 + 0.13 * Math.random()
-    this.#place = Math.random()
-    this.#longestSpreadMs = 0
+    this.#pace.redraw()
     this.#activity = this.#page.activity
-    if (coverage !== 'failed') {
-      this.#currentAt = endedAt
-      this.#isQueued = false
-    }
+    if (coverage !== 'failed') this.#pace.noteCurrent(endedAt)
     const fresh = tickets.map((ticket) => ({ ...ticket, heldMs: this.#heldMs }))
     this.#follow(coverage, [...this.#ticketsToKeep(outcome), ...fresh])
     this.#signalledTickets = []
@@ -233,17 +213,17 @@ export class Follower {
   forget(): void {
     this.#running = undefined
     this.#outdated = undefined
-    this.#isQueued = false
+    this.#pace.noteCurrent(performance.now())
     this.#follow(undefined, [])
   }
 
   /** Updates the state. `isHeld` says that a refetch is due, and has to wait. */
   report(isHeld: boolean): void {
     if (!this.#coverage) return
-    this.#longestSpreadMs = this.#spreadMs
+    this.#pace.noteSpread()
     const isOverdue = this.overdueAt <= performance.now()
     this.subject.onOverdue?.(isOverdue)
-    const state = isHeld || (isOverdue && this.#isQueued) ? 'paused' : this.#activeState()
+    const state = isHeld || (isOverdue && this.#pace.isQueued) ? 'paused' : this.#activeState()
     if (state === this.#state) return
     this.#state = state
     this.subject.onState(state)
@@ -259,30 +239,21 @@ export class Follower {
     return this.#coverage === 'unauthorized' && this.#activity === this.#page.activity
   }
 
-  get #spreadMs(): number {
-    return Math.max(this.#longestSpreadMs, this.#page.signals.spreadMs)
-  }
-
-  /** The time between two polls, and the least between two checks. */
-  get #periodMs(): number {
-    return Math.max(POLL_MS, this.#spreadMs)
-  }
-
   /** Returns the next poll or check. */
   #timed(): Due | undefined {
     if (!this.#coverage || this.#isSignedOut || !this.subject.isRepeatable) return undefined
     const { signals, budget } = this.#page
-    const after = (ms: number) => this.#endedAt + this.#share * Math.max(ms, this.#periodMs)
+    const after = (ms: number) => this.#endedAt + this.#pace.timerMs(ms)
     if (this.#coverage !== 'complete') return { reason: 'poll', at: after(POLL_MS) }
     // A check is only a precaution, so it leaves the budget to signals for as long as it can.
     const at = Math.min(Math.max(after(this.#trustMs), budget.spareAt), after(MAX_TRUST_MS))
-    if (signals.isConnected) return this.#isQueued ? undefined : { reason: 'check', at }
+    if (signals.isConnected) return this.#pace.isQueued ? undefined : { reason: 'check', at }
     if (signals.lostAt < this.#endedAt) return { reason: 'poll', at: after(POLL_MS) }
-    // The data was current until the loss, which all pages share. So each has its own first delay.
-    const latestMs = this.#share * this.#periodMs
-    const delayMs = latestMs - this.#place * Math.min(this.#spreadMs, latestMs)
     // A check that has waited for the page's turn is overdue on all such pages.
-    return { reason: 'poll', at: Math.min(this.#isQueued ? Infinity : at, signals.lostAt + delayMs) }
+    return {
+      reason: 'poll',
+      at: Math.min(this.#pace.isQueued ? Infinity : at, signals.lostAt + this.#pace.firstPollMs),
+    }
   }
 
   /** Adjusts the trust to what a refetch has found. */
@@ -315,7 +286,7 @@ export class Follower {
   #ticketsToKeep({ coverage, tickets }: Outcome): Ticket[] {
     const hasNone = tickets.some(isNone)
     if (!hasNone && coverage !== 'failed') return []
-    const signalled = hasNone && this.#periodMs > POLL_MS ? this.#signalledTickets : []
+    const signalled = hasNone && this.#pace.isStretched ? this.#signalledTickets : []
     return [...signalled, ...this.#tickets].filter((ticket) => !isNone(ticket))
   }
 
@@ -340,16 +311,11 @@ export class Follower {
   }
 
   #signalled(signal: Signal): void {
-    if (!this.#isQueued) {
-      const since = signal.kind === 'queued' ? signal.since : performance.now()
-      this.#currentAt = Math.max(this.#currentAt, since)
-    }
-    if (signal.kind === 'queued') {
-      this.#isQueued = true
-    } else if (signal.kind === 'unavailable') {
+    this.#pace.noteSignal(signal)
+    if (signal.kind === 'unavailable') {
       if (!this.#outdated) this.#retry(performance.now())
       inDevelopment(() => explain(this.subject, "Tidewire cannot serve its ticket; see the backend's log"))
-    } else {
+    } else if (signal.kind === 'changed') {
       this.#failures = 0
       if (this.#outdated?.reason !== 'signal') {
         this.#outdated = { reason: 'signal', at: performance.now() + GATHER_MS, cause: signal.cause }
@@ -361,13 +327,9 @@ export class Follower {
     this.#page.wake()
   }
 
-  /**
-   * Plans a refetch after 1 s, doubling with each failure until the query is polled. All pages may
-   * have failed together, so it also waits for its place in the spread.
-   */
+  /** Plans a refetch after 1 s, doubling with each failure until the query is polled. */
   #retry(since: number): void {
-    const backoffMs = INTERVAL_MS * 2 ** this.#failures
-    const delayMs = Math.min(this.#share * this.#periodMs, backoffMs + this.#place * this.#spreadMs)
+    const delayMs = this.#pace.retryMs(INTERVAL_MS * 2 ** this.#failures)
     this.#failures++
     this.#outdated = { reason: 'retry', at: since + delayMs }
   }
