@@ -1,4 +1,5 @@
 // The fixture of Node: Express, with pg, mysql2 or node:sqlite.
+import { readFile } from 'node:fs/promises'
 import { DatabaseSync } from 'node:sqlite'
 import { gzipSync } from 'node:zlib'
 import flash from 'connect-flash'
@@ -9,14 +10,8 @@ import mysql from 'mysql2/promise'
 import pg from 'pg'
 import { liveEndpoints } from '../../../../js/dist/endpoints/index.js'
 
-const { DATABASE_URL, PORT, TIDEWIRE_URL, TIDEWIRE_KEY, TIDEWIRE_PUBLIC_URL } = process.env
-const live = liveEndpoints({
-  url: TIDEWIRE_URL,
-  key: TIDEWIRE_KEY,
-  publicUrl: TIDEWIRE_PUBLIC_URL,
-  pages: true,
-  skip: ['/skipped'],
-})
+const { DATABASE_URL, FIXTURE_DIR, FIXTURE_ROOT, PORT } = process.env
+const live = liveEndpoints({ pages: true, skip: ['/skipped'], cachedPages: ['/play/listed'] })
 
 /** Returns a function that runs a statement with `$1`, `$2` and so on, and returns its rows. */
 function connect({ protocol, pathname }) {
@@ -48,14 +43,7 @@ const READS = {
   like: (team) => titles(`title LIKE 'a%' AND team_id = $1`, [Number(team)]),
   prepared: (team) => titles('team_id = $1', [Number(team)], 'of_team'),
 }
-const WRITES = { count: 'views = views + 1', seen: 'seen_at = now()' }
-const PAGE_HEADERS = {
-  plain: { 'Cache-Control': 'private, max-age=60' },
-  nonce: { 'Content-Security-Policy': "style-src 'nonce-c3R5bGU='; script-src 'nonce-c2NyaXB0'" },
-  latin1: { 'Content-Type': 'text/html; charset=iso-8859-1' },
-  etag: { ETag: '"v1"' },
-  attachment: { 'Content-Disposition': 'attachment' },
-}
+const PAGE_HEADERS = { plain: { 'Cache-Control': 'private, max-age=60' }, etag: { ETag: '"v1"' } }
 
 const app = express()
 app.use(live.middleware)
@@ -105,6 +93,13 @@ app.get(['/own/token', '/cookie/token'], (request, response) => {
   response.send(request.session.token)
 })
 
+app.get('/play/:name', async (request, response) => {
+  const play = JSON.parse(await readFile(`${FIXTURE_DIR}/${request.params.name}.json`, 'utf8'))
+  for (const sql of play.statements ?? []) await query(sql, [])
+  response.writeHead(play.status, { ...play.headers, 'Played-Referer': request.get('Referer') ?? 'none' })
+  response.end(Buffer.from(play.body ?? '', 'base64'))
+})
+
 app.get('/tasks/:by', async (request, response) => {
   response.set('CDN-Cache-Control', 'max-age=60').json(await READS[request.params.by](request.query.v))
 })
@@ -132,9 +127,8 @@ app.get('/stream', async (request, response) => {
 app.all(['/page/:kind', '/skipped/page'], async (request, response) => {
   const { kind } = request.params
   const list = `<p>${await read(request.query.v)}</p>`
-  if (WRITES[kind]) await query(`UPDATE tasks SET ${WRITES[kind]} WHERE team_id = $1`, [Number(request.query.v)])
-  const page = `<!doctype html><html><head><title>Café</title></head><body>${list}</body></html>`
-  const body = Buffer.from(kind === 'fragment' ? list : page, kind === 'latin1' ? 'latin1' : 'utf8')
+  if (kind === 'seen') await query('UPDATE tasks SET seen_at = CURRENT_TIMESTAMP WHERE team_id = $1', [Number(request.query.v)])
+  const body = `<!doctype html><html><head><title>Café</title></head><body>${list}</body></html>`
   response.type('html').set(PAGE_HEADERS[kind] ?? {})
   if (kind === 'gzip' && request.get('Accept-Encoding')?.includes('gzip')) {
     response.set('Content-Encoding', 'gzip').send(gzipSync(body))
@@ -143,4 +137,13 @@ app.all(['/page/:kind', '/skipped/page'], async (request, response) => {
   }
 })
 
-app.listen(Number(PORT), '127.0.0.1')
+const site = FIXTURE_ROOT ? express().use(FIXTURE_ROOT, app) : app
+if (process.argv[2] === 'test') {
+  // As supertest does, this makes one request to a port of its own.
+  const server = site.listen(0, '127.0.0.1', async () => {
+    const response = await fetch(`http://127.0.0.1:${server.address().port}/page/plain?v=1`)
+    process.stdout.write(await response.text(), () => process.exit())
+  })
+} else {
+  site.listen(Number(PORT), '127.0.0.1')
+}
