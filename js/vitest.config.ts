@@ -39,6 +39,8 @@ export const config = defineConfig({
     // The wire tests run in plain Node: the core must not need a DOM. Those of
     // wake signals and React name happy-dom in their first line.
     environment: 'node',
+    // Otherwise the adapter of live endpoints is off in tests.
+    env: { TIDEWIRE_ENABLED: '1' },
     maxWorkers: 2,
     // Tests against models compute for seconds, and longer on a busy machine.
     testTimeout: process.env.TIDEWIRE_TEST_LONG === '1' ? 1_800_000 : 300_000,

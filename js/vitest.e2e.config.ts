@@ -33,6 +33,8 @@ export const config = defineConfig({
     passWithNoTests: skipped.length > 0,
     globalSetup: ['test/support/seed.ts', 'e2e/setup.ts', 'e2e/setup-browser.ts'],
     setupFiles: ['e2e/each-file.ts'],
+    // Otherwise the adapter of live endpoints is off in tests, and in the programs that they start.
+    env: { TIDEWIRE_ENABLED: '1' },
     // The files wait longer than they compute, so three run at a time. Measurements need the
     // machine to themselves.
     maxWorkers: measures ? 1 : 3,

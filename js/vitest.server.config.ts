@@ -24,6 +24,8 @@ export default defineConfig({
     exclude: filesWithoutTheirPrograms('PostgreSQL'),
     globalSetup: ['test/support/seed.ts', 'e2e/setup.ts'],
     setupFiles: ['e2e/each-file.ts'],
+    // Otherwise the adapter of live endpoints is off in tests, and in the programs that they start.
+    env: { TIDEWIRE_ENABLED: '1' },
     // Node loads the built files itself, as in an application.
     server: { deps: { external: [/\/js\/dist\//] } },
     isolate: false,

@@ -12,8 +12,9 @@ import { buildId } from './build-id.mjs'
 import { compress } from './compress.mjs'
 
 const STAMP = 'dist/.inputs'
+const PAGE_SCRIPT = '../internal/node/pagescript/dist/page.js'
 const hash = createHash('sha256').update(buildId())
-for (const file of ['scripts/compress.mjs', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json']) hash.update(readFileSync(file))
+for (const file of [PAGE_SCRIPT, 'scripts/compress.mjs', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json']) hash.update(readFileSync(file))
 const inputs = hash.digest('hex')
 const isCurrent = existsSync(STAMP) && readFileSync(STAMP, 'utf8') === inputs
 if (isCurrent && !process.argv.includes('--force')) process.exit()
@@ -27,6 +28,14 @@ const shared = {
   minifySyntax: true,
   sourcemap: true,
   logLevel: 'warning',
+}
+
+// As in Vitest, an import with the suffix ?raw gets the text of its file.
+const rawText = {
+  name: 'raw-text',
+  setup({ onLoad }) {
+    onLoad({ filter: /page\.js$/ }, ({ path, suffix }) => (suffix === '?raw' ? { contents: readFileSync(path), loader: 'text' } : undefined))
+  },
 }
 
 rmSync('dist', { recursive: true, force: true })
@@ -78,6 +87,7 @@ const modules = {
   splitting: true,
   format: 'esm',
   metafile: true,
+  plugins: [rawText],
 }
 const web = await build(modules)
 if (process.argv.includes('--bundle')) process.exit()

@@ -18,6 +18,8 @@ export interface Context {
   readonly traced: WeakMap<object, object>
   /** The causes that have been logged. */
   readonly warned: Set<string>
+  /** The forms of the writes that the server has allowed in pages, the latest last. */
+  readonly allowedWrites: Set<string>
   /** No ticket is requested before this `performance.now()`. */
   pausedUntil: number
 }
@@ -38,6 +40,7 @@ export function contextOf(url: string): Context {
     renders: new Map(),
     traced: new WeakMap(),
     warned: new Set(),
+    allowedWrites: new Set(),
     pausedUntil: 0,
   }
   return shared[key]

@@ -1,5 +1,5 @@
-import { LIVE } from './headers.js'
-import { CONDITIONS, REFRESH, SCRIPT_PATH } from './pages.js'
+import { LIVE, REFERER } from './headers.js'
+import { REFRESH, SCRIPT } from './pages.js'
 import type { Recording, Witness } from './recording.js'
 import { type Adapter, Treatment } from './treatment.js'
 
@@ -13,13 +13,14 @@ export async function serveFetch(
 ): Promise<Response> {
   if (request.method !== 'GET') return respond()
   const { pathname } = new URL(request.url)
-  if (adapter.pages && pathname === SCRIPT_PATH) return adapter.pages.script()
+  if (adapter.pages?.isScript(pathname)) return new Response(SCRIPT.body, { headers: SCRIPT.headers })
   if (adapter.skips(pathname)) return respond()
   const live = request.headers.get(LIVE) ?? undefined
-  if (live === REFRESH) dropConditions(request)
+  if (live === REFRESH) restoreReferer(request)
+  const visit = { live, mode: request.headers.get('sec-fetch-mode'), path: pathname, mount: '' }
 
   async function serve(recorder: Recording | Witness): Promise<Response> {
-    const treatment = new Treatment(adapter, live, recorder)
+    const treatment = new Treatment(adapter, visit, recorder)
     try {
       return await treat(treatment, await respond(), pathname)
     } finally {
@@ -29,12 +30,13 @@ export async function serveFetch(
   return live !== undefined || adapter.pages ? adapter.registrar.recordApart(serve) : adapter.registrar.witness(serve)
 }
 
-function dropConditions({ headers }: Request): void {
+function restoreReferer({ headers }: Request): void {
+  const referer = headers.get(REFERER)
   try {
-    for (const name of CONDITIONS) headers.delete(name)
+    if (referer === 'none') headers.delete('referer')
+    else if (referer) headers.set('referer', referer)
   } catch {
-    // Some runtimes make these immutable. The browser then gives the script its own copy of the
-    // page.
+    // Some runtimes make the headers immutable, and a copy would lose the framework's own members.
   }
 }
 
@@ -50,7 +52,7 @@ async function treat(treatment: Treatment, response: Response, route: string): P
     const passed = treatment.pass(status, headers)
     return new Response(passed === 204 ? null : body, { status: passed, statusText, headers })
   }
-  const page = await treatment.complete(status, headers, body ?? new Uint8Array(), route)
+  const page = await treatment.complete(status, headers, body ?? new Uint8Array(), { route })
   return new Response(page ?? body, { status, statusText, headers })
 }
 

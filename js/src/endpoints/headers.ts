@@ -1,8 +1,10 @@
 /** The header with which a page asks for a ticket. */
 export const LIVE = 'tidewire-live'
+/** A refresh has the `Referer` of its page's first request in this header, or `none`. */
+export const REFERER = 'tidewire-referer'
 /**
- * With this value in that header, the page lets a stream pass. The response then has it in place of
- * a ticket, and the page asks again.
+ * With this value in `Tidewire-Live`, the page lets a stream pass. The response then has it in
+ * place of a ticket, and the page asks again.
  */
 export const STREAM = 'stream'
 /** A body that is not complete within this time of its start counts as a stream. */
@@ -19,6 +21,9 @@ export interface ResponseHeaders {
 /** An event stream does not end, so it cannot wait for a ticket. */
 export const isEventStream = (headers: ResponseHeaders): boolean =>
   /^text\/event-stream/i.test(headers.get('content-type') ?? '')
+
+export const isAttachment = (headers: ResponseHeaders): boolean =>
+  /^attachment/i.test(headers.get('content-disposition') ?? '')
 
 /** Keeps caches from answering a live request with this response, which has no ticket. */
 export function markPlain(headers: ResponseHeaders): void {

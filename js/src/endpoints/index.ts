@@ -1,5 +1,5 @@
 /** The backend's side of live endpoints: tells Tidewire which statements a request has run. */
-import { contextOf, recordersOf, urlOf } from './context.js'
+import { contextOf, recordersOf, urlOf, warnOnce } from './context.js'
 import { serveFetch } from './fetch.js'
 import type { IncomingRequest, OutgoingResponse } from './messages.js'
 import { serveNode } from './node.js'
@@ -10,16 +10,22 @@ import type { Adapter } from './treatment.js'
 
 export type { IncomingRequest, OutgoingResponse }
 
-/** Options of {@link liveEndpoints}. A build may lack the key; pages poll without it. */
+/** Options of {@link liveEndpoints}. Without a key, as in a build, the adapter is off. */
 export interface LiveEndpointsOptions {
   /** The address of Tidewire. Default: `TIDEWIRE_URL`, or `http://127.0.0.1:8080`. */
   readonly url?: string | URL | undefined
   /** One of the server's `backend_keys`. Default: `TIDEWIRE_KEY`. */
   readonly key?: string | undefined
+  /** Turns the adapter on or off. Default: `TIDEWIRE_ENABLED`, or off if `NODE_ENV` is `test`. */
+  readonly enabled?: boolean | undefined
   /** Makes HTML pages live too, by adding a script to them. */
   readonly pages?: boolean | undefined
   /** Where that script reaches Tidewire. Default: `TIDEWIRE_PUBLIC_URL`, or `url`. */
   readonly publicUrl?: string | undefined
+  /** The path at which browsers reach the application. Default: where Express has mounted it. */
+  readonly root?: string | undefined
+  /** Prefixes of the paths whose pages are live although shared caches may keep them. */
+  readonly cachedPages?: readonly string[] | undefined
   /** Prefixes of the paths whose requests are left alone. */
   readonly skip?: readonly string[] | undefined
   /** How long a response waits for its ticket. Default 250. */
@@ -64,14 +70,20 @@ export interface LiveEndpoints {
 
 /** Returns the wrappers that make a backend's reads live. Tidewire's failure never fails them. */
 export function liveEndpoints(options: LiveEndpointsOptions = {}): LiveEndpoints {
-  const { key = process.env.TIDEWIRE_KEY ?? '', timeoutMs = 250, skip = [] } = options
+  const { key = process.env.TIDEWIRE_KEY ?? '', enabled = isEnabledByEnvironment(), timeoutMs = 250 } = options
+  const { root, skip = [], cachedPages = [] } = options
   const url = urlOf(options)
+  const publicUrl = options.publicUrl || process.env.TIDEWIRE_PUBLIC_URL || url
   const context = contextOf(url)
-  const registrar = new Registrar(context, { url, key, timeoutMs })
+  if (enabled && !key) {
+    warnOnce(context, 'no key', "nothing is live without a key: set TIDEWIRE_KEY to one of the server's backend_keys")
+  }
+  const isOn = enabled && key !== ''
+  const registrar = new Registrar(context, { url, key: isOn ? key : '', timeoutMs })
   const adapter: Adapter = {
     registrar,
-    pages: options.pages ? new Pages(url, options.publicUrl || process.env.TIDEWIRE_PUBLIC_URL || url) : undefined,
-    skips: (path) => skip.some((prefix) => path.startsWith(prefix)),
+    pages: isOn && options.pages ? new Pages({ publicUrl, root, cachedPages }) : undefined,
+    skips: (path) => !isOn || skip.some((prefix) => path.startsWith(prefix)),
   }
   const tracer = new Tracer(context)
 
@@ -96,4 +108,12 @@ export function liveEndpoints(options: LiveEndpointsOptions = {}): LiveEndpoints
     },
   }
   return Object.assign(wrap, members) as LiveEndpoints
+}
+
+function isEnabledByEnvironment(): boolean {
+  const value = process.env.TIDEWIRE_ENABLED
+  if (!value) return process.env.NODE_ENV !== 'test'
+  if (value === '1' || value === 'true') return true
+  if (value === '0' || value === 'false') return false
+  throw new TypeError(`tidewire: TIDEWIRE_ENABLED is "${value}"; use 1, true, 0 or false`)
 }

@@ -1,9 +1,10 @@
 import { Buffer } from 'node:buffer'
-import { LIVE, type ResponseHeaders } from './headers.js'
+import { LIVE, REFERER, type ResponseHeaders } from './headers.js'
 import { intercept } from './intercept.js'
 import type { HeaderValue, IncomingRequest, OutgoingResponse } from './messages.js'
-import { CONDITIONS, type Pages, REFRESH, SCRIPT_PATH } from './pages.js'
+import { REFRESH, SCRIPT } from './pages.js'
 import type { Recording, Witness } from './recording.js'
+import type { Route } from './registrar.js'
 import { guardSession } from './sessions.js'
 import { type Adapter, Treatment } from './treatment.js'
 
@@ -17,28 +18,36 @@ export function serveNode<T>(
   response: OutgoingResponse,
   respond: () => T,
 ): T {
-  if (request.method !== 'GET' || adapter.skips(pathOf(request))) return respond()
+  if (request.method !== 'GET') return respond()
+  const path = pathOf(request)
+  const mount: string = Object(request).baseUrl ?? ''
   // The result of a handler means nothing to `node:http`, and a framework only waits for it.
-  if (adapter.pages && pathOf(request) === SCRIPT_PATH) return sendScript(adapter.pages, response) as T
+  if (adapter.pages?.isScript(path.slice(mount.length))) return sendScript(response) as T
+  if (adapter.skips(path)) return respond()
   const live = request.headers[LIVE] as string | undefined
   if (live === REFRESH) {
-    for (const name of CONDITIONS) Reflect.deleteProperty(request.headers, name)
+    restoreReferer(request)
     // A request for JSON may be the user's own, whose changes to the session must not be lost.
     guardSession(request, response)
   }
+  const visit = { live, mode: request.headers['sec-fetch-mode'], path, mount }
 
   function serve(recorder: Recording | Witness): T {
-    new HeldResponse(request, response, new Treatment(adapter, live, recorder)).install()
+    new HeldResponse(request, response, new Treatment(adapter, visit, recorder)).install()
     return respond()
   }
   return live !== undefined || adapter.pages ? adapter.registrar.record(serve) : adapter.registrar.witness(serve)
 }
 
-async function sendScript(pages: Pages, response: OutgoingResponse): Promise<void> {
-  const script = await pages.script()
-  response.statusCode = script.status
-  script.headers.forEach((value, name) => void response.setHeader(name, value))
-  response.end(await script.text())
+function sendScript(response: OutgoingResponse): void {
+  for (const [name, value] of Object.entries(SCRIPT.headers)) response.setHeader(name, value)
+  response.end(SCRIPT.body)
+}
+
+function restoreReferer({ headers }: IncomingRequest): void {
+  const referer = headers[REFERER]
+  if (referer === 'none') Reflect.deleteProperty(headers, 'referer')
+  else if (referer) Reflect.set(headers, 'referer', referer)
 }
 
 /**
@@ -165,11 +174,15 @@ class HeldResponse {
 const pathOf = (request: IncomingRequest): string =>
   String(Object(request).originalUrl ?? request.url).replace(/\?.*/s, '')
 
-/** Returns the template of Express's route, or else the request's path. */
-function routeOf(request: IncomingRequest): string {
-  const { baseUrl = '', route } = Object(request)
-  const isTemplate = typeof route?.path === 'string' && !route.path.includes('*')
-  return isTemplate ? `${baseUrl}${route.path}` : pathOf(request)
+/**
+ * Returns the pattern of Express's route, or else the request's path. Behind a pattern such as
+ * `/trpc/*rest`, another router decides, so the path says more.
+ */
+function routeOf(request: IncomingRequest): Route {
+  const { app, baseUrl = '', route } = Object(request)
+  if (typeof route?.path !== 'string' || route.path.includes('*')) return { route: pathOf(request) }
+  // A router may be mounted at `/teams/:team`. Only an application remembers its own pattern.
+  return { route: `${baseUrl}${route.path}`, isTemplate: !baseUrl || baseUrl === app?.path?.() }
 }
 
 /** Sets what the arguments of `writeHead` say, whose headers would replace the wrapper's. */

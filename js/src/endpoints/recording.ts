@@ -1,3 +1,5 @@
+import { createHash } from 'node:crypto'
+
 /**
  * A statement's text and parameters as a driver has them, and on MySQL the name of its database.
  */
@@ -29,9 +31,13 @@ const MAX_STRING = 1000
 export const ANY_VALUE = Object.freeze({})
 /** The server cannot parse this statement, and so lets the ticket expire soon. */
 const UNKNOWN = '{"sql":"","params":[]}'
+/** This stands for a write that cannot be sent. It also pauses a page. */
+const UNKNOWN_WRITE = '{"sql":"CALL","params":[]}'
 
 /** A page must not repeat such a statement, unless the server has allowed that. */
-const WRITE = /^(?:\s|\/\*[^*]*\*\/)*(?:insert|update|delete|replace|merge|call)\b/i
+const WRITE =
+  /^(?:\s|--[^\n]*\n|\/\*[^*]*\*+(?:[^/*][^*]*\*+)*\/)*(?:with\b.*\b)?(?:insert|update|delete|replace|merge|call)\b/is
+const LITERAL = /'[^']*'|\b\d+\b/g
 
 const encoder = new TextEncoder()
 
@@ -57,8 +63,8 @@ export class Witness implements Recorder {
  */
 export class Recording implements Recorder {
   readonly isLive = true
-  /** Whether any statement is plainly a write. */
-  hasWrite = false
+  /** The form of each write, which is the hash of its text without literals. */
+  readonly writes = new Set<string>()
   /** Whether any statement has run. */
   hasSeen = false
   readonly #beganAt = performance.now()
@@ -118,18 +124,25 @@ export class Recording implements Recorder {
   }
 
   #store([sql, values, database]: Statement): void {
-    this.hasWrite ||= typeof sql === 'string' && WRITE.test(sql)
     if (database) this.#databases.add(database)
     const params = values ?? []
     const isReadable = typeof sql === 'string' && Array.isArray(params)
-    const json = isReadable ? JSON.stringify({ sql, params: params.map(toParam) }) : UNKNOWN
+    const json = isReadable ? JSON.stringify({ sql, params: params.map(toParam) }) : ''
     if (this.#statements.has(json)) return
     const bytes = this.#bytes + encoder.encode(json).length + ','.length
-    const fits = bytes <= MAX_BYTES
-    if (fits) this.#bytes = bytes
-    this.#statements.add(fits ? json : UNKNOWN)
+    const isWrite = typeof sql === 'string' && WRITE.test(sql)
+    if (isReadable && bytes <= MAX_BYTES) {
+      this.#bytes = bytes
+      this.#statements.add(json)
+      if (isWrite) this.writes.add(formOf(sql))
+    } else {
+      this.#statements.add(isWrite ? UNKNOWN_WRITE : UNKNOWN)
+      if (isWrite) this.writes.add(UNKNOWN_WRITE)
+    }
   }
 }
+
+const formOf = (sql: string): string => createHash('sha256').update(sql.replace(LITERAL, '')).digest('base64')
 
 function toParam(value: unknown): unknown {
   if (!Array.isArray(value)) return toScalar(value)

@@ -5,17 +5,26 @@ import { type Poster, postByFetch, postCheaply } from './post.js'
 import { type Recorded, Recording, Witness } from './recording.js'
 
 /** This ticket makes the page ask again after a while. */
-export const NO_TICKET = 'none'
+const NO_TICKET = 'none'
+/** This ticket keeps a page from making any request. */
+const PAUSED = 'paused'
 const PAUSE_MS = 5000
 const MAX_ROUTE = 300
+const MAX_ALLOWED_WRITES = 500
+
+/** The name under which the console lists a request. */
+export interface Route {
+  readonly route: string
+  /** Whether the name is free of the request's values, so that the server need not mask any. */
+  readonly isTemplate?: boolean
+}
 
 /** What the server learns about a request, beside its statements. */
-export interface Origin {
-  readonly route: string
+interface Origin extends Route {
   readonly isPage?: boolean
 }
 
-/** Records requests, and exchanges their statements for tickets. */
+/** Records requests, and exchanges their statements for tickets. Without a key, those are `none`. */
 export class Registrar {
   readonly #context: Context
   readonly #server: Endpoint & { readonly timeoutMs: number }
@@ -76,10 +85,29 @@ export class Registrar {
   }
 
   /** Ends a recording, and returns the ticket for a response that gets one. It never rejects. */
-  ticketOfResponse(recording: Recording, status: number, origin: Origin): Promise<string | null> {
-    // A batch with status 207 has a rejected part.
-    if (status === 207) recording.discard()
-    return this.#ticketOf(recording.close(), origin, postCheaply).catch(() => NO_TICKET)
+  async ticketOfResponse(recording: Recording, origin: Origin, isRefresh: boolean): Promise<string | null> {
+    const ticket = await this.#ticketOf(recording.close(), origin, postCheaply).catch(() => NO_TICKET)
+    const { writes } = recording
+    if (!origin.isPage || !writes.size || ticket === PAUSED) return ticket
+    if (ticket !== NO_TICKET) {
+      this.#allow(writes)
+      return ticket
+    }
+    // Nobody has judged this page's writes, which polling would repeat.
+    const areAllowed = [...writes].every((form) => this.#context.allowedWrites.has(form))
+    return isRefresh || areAllowed ? NO_TICKET : PAUSED
+  }
+
+  #allow(forms: Iterable<string>): void {
+    const { allowedWrites } = this.#context
+    for (const form of forms) {
+      allowedWrites.delete(form)
+      allowedWrites.add(form)
+    }
+    for (const oldest of allowedWrites) {
+      if (allowedWrites.size <= MAX_ALLOWED_WRITES) break
+      allowedWrites.delete(oldest)
+    }
   }
 
   /**
@@ -94,17 +122,13 @@ export class Registrar {
       warnOnce(this.#context, 'no statement', message)
       return null
     }
-    if (!this.#server.key) {
-      const message = "liveEndpoints has no key, so pages poll: pass one of the server's backend_keys"
-      warnOnce(this.#context, 'no key', message)
-      return NO_TICKET
-    }
-    return performance.now() < this.#context.pausedUntil ? NO_TICKET : this.#register(recorded, origin, post)
+    const mayAsk = this.#server.key && performance.now() >= this.#context.pausedUntil
+    return mayAsk ? this.#register(recorded, origin, post) : NO_TICKET
   }
 
   async #register(
     { statements, databases, beganAt }: Recorded,
-    { route, isPage }: Origin,
+    { route, isTemplate, isPage }: Origin,
     post: Poster,
   ): Promise<string> {
     const { timeoutMs } = this.#server
@@ -115,10 +139,11 @@ export class Registrar {
     const headers = {
       'tidewire-route': encodeURIComponent(route.slice(0, MAX_ROUTE)),
       'tidewire-took-ms': (now - beganAt).toFixed(1),
+      ...(isTemplate && { 'tidewire-template': '1' }),
       ...(isPage && { 'tidewire-page': '1' }),
       ...(databases.length > 0 && { 'tidewire-database': databases.map(encodeURIComponent).join() }),
     }
-    const outcome = await post(this.#server, { path: 'tickets', headers, body }, (reply) => this.#read(reply))
+    const outcome = await post(this.#server, { path: 'tickets', headers, body }, ticketIn)
     // A busy process can see a late response before the timeout. Its ticket could miss a change.
     if (outcome.kind === 'done') return performance.now() <= deadline ? outcome.value : NO_TICKET
     const { code, message } = outcome.error
@@ -127,21 +152,17 @@ export class Registrar {
     warnOnce(this.#context, code, `cannot get tickets from ${this.#server.url}, so pages poll: ${message}${advice}`)
     return NO_TICKET
   }
+}
 
-  /** Returns the ticket of a reply, or undefined if the failure concerns all requests. */
-  #read(reply: Omit<Reply, 'headers'>): string | undefined {
-    if (reply.status === 400 || reply.status === 413) {
-      const message = `the server has rejected a request's statements with status ${reply.status}, so its page polls`
-      warnOnce(this.#context, 'rejected', message)
-      return NO_TICKET
-    }
-    const ticket = reply.ok ? objectOf(reply)?.ticket : undefined
-    return typeof ticket === 'string' && /^[\w-]+$/.test(ticket) ? ticket : undefined
-  }
+function ticketIn(reply: Omit<Reply, 'headers'>): string | undefined {
+  const ticket = reply.ok ? objectOf(reply)?.ticket : undefined
+  return typeof ticket === 'string' && /^[\w-]+$/.test(ticket) ? ticket : undefined
 }
 
 /**
  * Whether a response with a status may have a ticket. That of a rejected request would show when a
- * forbidden row changes. For status 304, the endpoint has read the rows to compare their ETag.
+ * forbidden row changes, and a batch with status 207 has a rejected part. For status 304, the
+ * endpoint has read the rows to compare their ETag.
  */
-export const getsTicket = (status: number): boolean => (status >= 200 && status < 300) || status === 304
+export const getsTicket = (status: number): boolean =>
+  (status >= 200 && status < 300 && status !== 207) || status === 304

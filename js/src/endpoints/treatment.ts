@@ -1,15 +1,13 @@
-import { HOLD_MS, isEventStream, markLive, markPlain, type ResponseHeaders, STREAM } from './headers.js'
+import { HOLD_MS, isAttachment, isEventStream, markLive, markPlain, type ResponseHeaders, STREAM } from './headers.js'
 import { isRedirect, mayBePage, type Pages, REFRESH } from './pages.js'
 import type { Recording, Witness } from './recording.js'
-import { getsTicket, NO_TICKET, type Registrar } from './registrar.js'
+import { getsTicket, type Registrar, type Route } from './registrar.js'
 
 /**
  * Compression takes its time, and express-session withholds the last byte until its store has
  * answered. Neither must make a page count as a stream.
  */
 const WHOLE_PAGE_HOLD_MS = 1000
-/** This ticket keeps a page from making any request. */
-const PAUSED = 'paused'
 
 /** What the wrappers of one `liveEndpoints` share. */
 export interface Adapter {
@@ -19,22 +17,34 @@ export interface Adapter {
   readonly skips: (path: string) => boolean
 }
 
+/** What a treatment knows of its request. */
+export interface Visit {
+  /** The request's `Tidewire-Live`. */
+  readonly live: string | undefined
+  /** The request's `Sec-Fetch-Mode`. */
+  readonly mode: unknown
+  readonly path: string
+  /** The beginning of the path at which the adapter is mounted, or an empty string. */
+  readonly mount: string
+}
+
 /** Decides what happens to the response to one GET request, for either kind of handler. */
 export class Treatment {
   readonly #adapter: Adapter
-  /** The request's `Tidewire-Live`. */
+  readonly #visit: Visit
   readonly #live: string | undefined
   readonly #recorder: Recording | Witness
 
-  constructor(adapter: Adapter, live: string | undefined, recorder: Recording | Witness) {
+  constructor(adapter: Adapter, visit: Visit, recorder: Recording | Witness) {
     this.#adapter = adapter
-    this.#live = live
+    this.#visit = visit
+    this.#live = visit.live
     this.#recorder = recorder
   }
 
   /** Returns how long a response may be held for its ticket. After that, it counts as a stream. */
   holdMs(status: number, headers: ResponseHeaders): number {
-    if (!getsTicket(status) || isEventStream(headers)) return 0
+    if (!getsTicket(status) || isEventStream(headers) || isAttachment(headers)) return 0
     if (this.#live !== undefined) return this.#live === STREAM ? HOLD_MS : Infinity
     if (!this.#adapter.pages || !mayBePage(status, headers)) return 0
     return headers.get('content-encoding') || headers.get('content-length') ? WHOLE_PAGE_HOLD_MS : HOLD_MS
@@ -51,8 +61,9 @@ export class Treatment {
     const isIgnored = this.ignores(status)
     this.close()
     if (isIgnored) return status
+    const mayAskAgain = this.#live === STREAM && !isAttachment(headers)
     if (this.#live === undefined) markPlain(headers)
-    else if (!isEventStream(headers)) markLive(headers, this.#live === STREAM ? STREAM : null)
+    else if (!isEventStream(headers)) markLive(headers, mayAskAgain ? STREAM : null)
     if (!isRedirect(status)) return status
     // The login may be on another origin, to which the script could not follow.
     headers.set('tidewire-redirect', '1')
@@ -62,22 +73,28 @@ export class Treatment {
   }
 
   /** Marks a complete response, and returns its new body if it is a page. It never rejects. */
-  async complete(status: number, headers: ResponseHeaders, body: Uint8Array, route: string) {
+  async complete(status: number, headers: ResponseHeaders, body: Uint8Array, route: Route) {
     const { pages, registrar } = this.#adapter
+    const { path, mount, mode } = this.#visit
+    const isPlain = this.#live === undefined
     const recorder = this.#recorder
     const page = recorder.hasSeen && mayBePage(status, headers) ? pages?.read(body, headers) : undefined
-    if (!recorder.isLive || (this.#live === undefined && !page)) {
+    if (!recorder.isLive || (isPlain && !page)) {
       this.pass(status, headers)
       return undefined
     }
-    const issued = await registrar.ticketOfResponse(recorder, status, { route, isPage: Boolean(page) })
-    const hasUnjudgedWrite = issued === NO_TICKET && this.#live === undefined && recorder.hasWrite
-    const ticket = hasUnjudgedWrite ? PAUSED : issued
-    if (this.#live === undefined) markPlain(headers)
-    else markLive(headers, ticket)
+    if (isPlain && pages?.leavesToCaches(headers, path, route.route)) {
+      this.close()
+      return undefined
+    }
+    const origin = { ...route, isPage: Boolean(page) }
+    const ticket = await registrar.ticketOfResponse(recorder, origin, this.#live === REFRESH)
+    if (isPlain) markPlain(headers)
+    else markLive(headers, page ? null : ticket)
     if (!page || !ticket) return undefined
-    const marked = page.withTicket(ticket)
-    headers.set('tidewire-ticket', ticket)
+    const marked = page.withTicket(ticket, mount)
+    // No script can read the header of a navigation, and it could overflow a proxy's buffer.
+    if (mode !== 'navigate') headers.set('tidewire-ticket', ticket)
     if (headers.get('content-length')) headers.set('content-length', String(marked.length))
     return marked
   }

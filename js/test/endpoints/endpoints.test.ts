@@ -45,7 +45,7 @@ describe('a registration', () => {
   it('is left out without a key, and the log says why', async () => {
     live = liveEndpoints({ url, key: undefined })
     expect([await ticket(), posts]).toEqual(['none', []])
-    expect(console.warn).toHaveBeenCalledWith(expect.stringContaining('has no key'))
+    expect(console.warn).toHaveBeenCalledWith(expect.stringContaining('TIDEWIRE_KEY'))
   })
 
   it("has its own statement, although a loader like Prisma's merges the calls of one tick", async () => {
@@ -120,6 +120,7 @@ describe('a registration', () => {
   it.each([
     ['a network error', () => Promise.reject(new TypeError('fetch failed'))],
     ['a wrong key', () => Response.json({ code: 'UNAUTHORIZED', detail: 'wrong key' }, { status: 401 })],
+    ['rejected statements', () => new Response('', { status: 413 })],
     ['an earlier release', () => new Response('not found', { status: 404 })],
     ['another server', () => Response.json({ ticket: 'a\nb' })],
   ])('pauses for 5 s after %s, and logs that once', async (_, failure) => {
@@ -129,13 +130,6 @@ describe('a registration', () => {
     expect(console.warn).toHaveBeenCalledOnce()
     reply = issue
     now = 10_000
-    expect(await ticket()).toBe('ticket')
-  })
-
-  it.each([400, 413])('does not pause after status %i', async (status) => {
-    reply = () => new Response('', { status })
-    expect(await ticket()).toBe('none')
-    reply = issue
     expect(await ticket()).toBe('ticket')
   })
 
@@ -207,7 +201,7 @@ describe.each(Object.entries(wrappers))('the wrapper for %s', (_, serve) => {
   it.each<[string, Script, RequestInit, string | null]>([
     ['a live request', {}, { headers: LIVE }, 'ticket'],
     ['status 304', { status: 304 }, { headers: LIVE }, 'ticket'],
-    ['status 207', { status: 207 }, { headers: LIVE }, 'none'],
+    ['status 207', { status: 207 }, { headers: LIVE }, null],
     ['a discarded request', { discards: true }, { headers: LIVE }, 'none'],
     ['status 403', { status: 403 }, { headers: LIVE }, null],
     ['an event stream', { headers: { 'content-type': 'text/event-stream' } }, { headers: LIVE }, null],
