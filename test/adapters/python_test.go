@@ -46,9 +46,16 @@ func gunicorn(t testing.TB, port string) []string {
 		"--no-control-socket", "django_app")
 }
 
+// testOf runs a fixture as a program, which then requests a page as a test would.
+func testOf(module string) func(testing.TB) []string {
+	return func(t testing.TB) []string { return python(t, "", module) }
+}
+
 func djangoUnder(server func(testing.TB, string) []string) fixture {
 	return fixture{
 		command:      server,
+		testClient:   testOf("django_app"),
+		hasWorkers:   true,
 		lacksMariaDB: true,
 		schema: `CREATE TABLE django_session (session_key varchar(40) PRIMARY KEY,
 				session_data text NOT NULL, expire_date timestamptz NOT NULL);
@@ -73,11 +80,18 @@ var (
 	djangoASGI = djangoUnder(uvicorn("ASGI=1", "django_app:application"))
 	fastAPI    = fixture{
 		command:       uvicorn("", "fastapi_app:app"),
+		testClient:    testOf("fastapi_app"),
+		hasWorkers:    true,
 		lacksMariaDB:  true,
 		sessionCookie: "session",
 		own:           []check{{"other database", timesAnotherDatabase}},
 	}
-	fastAPIAsync = fixture{command: uvicorn("ASYNC=1", "fastapi_app:app"), sessionCookie: "session", onlyPostgres: true}
+	fastAPIAsync = fixture{
+		command:       uvicorn("ASYNC=1", "fastapi_app:app"),
+		testClient:    testOf("fastapi_app"),
+		sessionCookie: "session",
+		onlyPostgres:  true,
+	}
 )
 
 func TestDjangoWSGI(t *testing.T)   { conform(t, djangoWSGI) }

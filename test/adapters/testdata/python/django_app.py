@@ -11,6 +11,8 @@ from django.conf import settings
 
 import pages
 
+# Gunicorn takes its root from this variable, and Django under ASGI from FORCE_SCRIPT_NAME.
+os.environ["SCRIPT_NAME"] = pages.ROOT
 url = urlsplit(os.environ["DATABASE_URL"])
 database = {
     "ENGINE": "django.db.backends."
@@ -26,6 +28,7 @@ settings.configure(
     SECRET_KEY="only for tests",
     ALLOWED_HOSTS=["127.0.0.1"],
     ROOT_URLCONF=__name__,
+    FORCE_SCRIPT_NAME=pages.ROOT if pages.ROOT and os.environ.get("ASGI") else None,
     INSTALLED_APPS=["django.contrib.sessions"],
     DATABASES={"default": database, "other": dict(database)},
     CACHES={"default": {"BACKEND": "django.core.cache.backends.db.DatabaseCache", "LOCATION": "c"}},
@@ -36,7 +39,6 @@ settings.configure(
         "django.middleware.csrf.CsrfViewMiddleware",
         "django.contrib.messages.middleware.MessageMiddleware",
         f"{__name__}.member",
-        "django.middleware.http.ConditionalGetMiddleware",
     ],
     SESSION_SAVE_EVERY_REQUEST=True,
     # The two variants differ in where they keep messages and the CSRF secret.
@@ -44,6 +46,7 @@ settings.configure(
     MESSAGE_STORAGE="django.contrib.messages.storage."
     + ("session.SessionStorage" if os.environ.get("ASGI") else "fallback.FallbackStorage"),
     TIDEWIRE_SKIP=["/skipped"],
+    TIDEWIRE_CACHED_PAGES=["/play/listed"],
     LOGGING={
         "version": 1,
         "handlers": {"console": {"class": "logging.StreamHandler"}},
@@ -59,9 +62,12 @@ from django.core.wsgi import get_wsgi_application
 from django.db import connection, models, transaction
 from django.http import HttpResponse, JsonResponse, StreamingHttpResponse
 from django.middleware.csrf import get_token
+from django.test import Client
+from django.test.utils import setup_test_environment
 from django.urls import path
 from django.utils import timezone
 from django.views.decorators.csrf import csrf_exempt
+from django.views.decorators.http import conditional_page
 
 
 class Task(models.Model):
@@ -145,12 +151,19 @@ def stream(request):
     return StreamingHttpResponse(content, content_type="text/event-stream")
 
 
+def play(request, name):
+    statements, body, code, headers = pages.play(name, request)
+    with connection.cursor() as cursor:
+        for sql in statements:
+            cursor.execute(sql)
+    return HttpResponse(body, status=code, headers=headers)
+
+
 @csrf_exempt
+@conditional_page
 def page(request, kind="plain"):
     found = titles(of_team(request))
-    if kind == "count":
-        of_team(request).update(views=models.F("views") + 1)
-    elif kind == "seen":
+    if kind == "seen":
         of_team(request).update(seen_at=timezone.now())
     elif kind == "flash":
         found = [str(message) for message in messages.get_messages(request)]
@@ -211,6 +224,7 @@ urlpatterns = [
     path("plain", lambda request: JsonResponse([], safe=False)),
     path("status", status),
     path("stream", stream),
+    path("play/<str:name>", play),
     path("page/<str:kind>", page),
     path("skipped/page", page),
     path("skipped/many", many),
@@ -225,3 +239,7 @@ urlpatterns = [
     path("own/async", async_page),
 ]
 application = get_asgi_application() if os.environ.get("ASGI") else get_wsgi_application()
+
+if __name__ == "__main__":
+    setup_test_environment()  # Django's test runner and pytest-django both begin with this.
+    print(Client().get("/page/plain?v=1").text)

@@ -43,11 +43,15 @@ class Task(Base):
 
 
 async def run(statement, **params):
-    """Runs a statement in a transaction, and returns its first column."""
+    """Runs a statement in a transaction, and returns its first column. A text runs as it is."""
 
     def execute(session):
         with session.begin():
-            result = session.connection().execute(statement, params)
+            connection = session.connection()
+            if isinstance(statement, str):
+                result = connection.exec_driver_sql(statement, None, {"no_parameters": True})
+            else:
+                result = connection.execute(statement, params)
             return result.scalars().all() if result.returns_rows else []
 
     if not IS_ASYNC:
@@ -60,7 +64,7 @@ def read(team):
     return run(select(Task.title).where(Task.team_id == team))
 
 
-app = FastAPI()
+app = FastAPI(root_path=pages.ROOT)
 
 
 # This kind of middleware sends every body in parts, which the compression then makes a stream.
@@ -76,7 +80,7 @@ async def member(request, call_next):
 
 app.add_middleware(SessionMiddleware, secret_key="only for tests")
 app.add_middleware(GZipMiddleware, minimum_size=1)
-app.add_middleware(tidewire.ASGIMiddleware, skip=["/skipped"])
+app.add_middleware(tidewire.ASGIMiddleware, skip=["/skipped"], cached_pages=["/play/listed"])
 
 
 @app.get("/tasks/{by}")
@@ -123,13 +127,19 @@ async def stream(v: int):
     return StreamingResponse(events(), media_type="text/event-stream")
 
 
+@app.get("/play/{name}")
+async def play(request: Request, name: str):
+    statements, body, code, headers = pages.play(name, request)
+    for sql in statements:
+        await run(sql)
+    return Response(body, code, headers)
+
+
 @app.api_route("/page/{kind}", methods=["GET", "POST"])
 @app.get("/skipped/page")
 async def page(request: Request, v: int, kind: str = "plain"):
     found = await read(v)
-    if kind == "count":
-        await run(update(Task).where(Task.team_id == v).values(views=Task.views + 1))
-    elif kind == "seen":
+    if kind == "seen":
         await run(update(Task).where(Task.team_id == v).values(seen_at=datetime.now()))
     elif kind == "flash":
         found = request.session.pop("flash", [])
@@ -149,3 +159,17 @@ async def other(request: Request, v: int):
     with other_engine.connect() as connection:
         connection.execute(select(Task.title).where(Task.team_id == v))
     return await page(request, v)
+
+
+async def request_as_a_test():
+    """Prints a page, for the scope of Starlette's TestClient. That class itself needs httpx2."""
+    scope = {"type": "http", "method": "GET", "path": "/page/plain", "query_string": b"v=1"}
+
+    async def send(message):
+        print(message.get("body", b"").decode(), end="")
+
+    await app({**scope, "headers": [], "client": ("testclient", 50000)}, asyncio.Queue().get, send)
+
+
+if __name__ == "__main__":
+    asyncio.run(request_as_a_test())
