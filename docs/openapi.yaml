@@ -301,7 +301,7 @@ paths:
         default: {$ref: "#/components/responses/Problem"}
   /v1/page.js:
     get:
-      summary: Get the script that an adapter adds to HTML pages
+      summary: Get the script of HTML pages, for an adapter of your own
       operationId: getPageScript
       responses:
         "200":
@@ -321,6 +321,10 @@ paths:
           in: header
           schema: {type: string}
           description: The route's template, or else the path of the URL. It is percent-encoded.
+        - name: Tidewire-Template
+          in: header
+          schema: {type: string}
+          description: Says that the route is a template, which Tidewire then shows unchanged.
         - name: Tidewire-Page
           in: header
           schema: {type: string}

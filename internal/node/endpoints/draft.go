@@ -268,6 +268,14 @@ func (d *draft) dropColumns() (hasChanged bool) {
 			hasChanged = true
 		}
 	}
+	for id := range d.unkeyed {
+		if id.columns != analysis.AllColumns {
+			delete(d.unkeyed, id)
+			id.columns = analysis.AllColumns
+			d.unkeyed[id] = true
+			hasChanged = true
+		}
+	}
 	return hasChanged
 }
 

@@ -26,8 +26,8 @@ const (
 func wholeFinding(table row.Name) finding.Finding {
 	return finding.Warn(codeWhole, table.String(),
 		fmt.Sprintf("An endpoint reads %s without a key, so every change of it causes refetches.", table),
-		"Unless it seldom changes, select its rows by an equality such as team_id = $1, "+
-			"or join it to such a table by an indexed column.")
+		"A list of all its rows needs no change. If the endpoint shows only some, select them by an equality, "+
+			"or join them by an indexed column to rows that are selected so.")
 }
 
 func unindexedFinding(table row.Name, joined *description, column string) finding.Finding {
@@ -40,7 +40,7 @@ func longListFinding(table row.Name) finding.Finding {
 	return finding.Warn(codeWhole, table.String(),
 		fmt.Sprintf("An endpoint reads %s by more values than a ticket holds, "+
 			"so every change of it causes refetches.", table),
-		"Return fewer rows at a time, or also select them by one value such as team_id = $1.")
+		"Return fewer rows at a time, or also select them by an equality with one value.")
 }
 
 func wrongCountFinding(table row.Name) finding.Finding {
@@ -54,7 +54,7 @@ func longPathFinding(table row.Name) finding.Finding {
 	return finding.Warn(codeWhole, table.String(),
 		fmt.Sprintf("An endpoint reaches %s by a path of more than %d joins, "+
 			"so every change of it causes refetches.", table, analysis.MaxJoins),
-		"Also select a table nearer to it by an equality such as team_id = $1, or split the statement.")
+		"Also select a table nearer to it by an equality, or split the statement.")
 }
 
 func timedFinding(subject, cause, fix string) finding.Finding {

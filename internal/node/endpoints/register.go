@@ -60,7 +60,12 @@ func (in *request) identify(header http.Header) {
 		count := collectTexts(statement.Params, values)
 		_, _ = fmt.Fprint(form, statement.SQL, count)
 	}
-	in.route, in.form = routeName(header.Get(routeHeader), values), form.Sum32()
+	in.form = form.Sum32()
+	if route := header.Get(routeHeader); route != "" && header.Get(templateHeader) != "" {
+		in.route = templateName(route)
+	} else {
+		in.route = routeName(route, values)
+	}
 }
 
 // collectTexts adds the texts among some values to a set, in lower case, and counts all values.

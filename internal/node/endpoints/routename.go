@@ -13,6 +13,8 @@ import (
 const (
 	// routeHeader has a framework's route template, or else the path of the URL.
 	routeHeader = "Tidewire-Route"
+	// templateHeader says that the route is a template, and so has no values.
+	templateHeader = "Tidewire-Template"
 	// unnamedRoute stands for all requests of the backends that do not send that header.
 	unnamedRoute   = "(no route)"
 	maxHeaderBytes = 4000 // The rest is ignored.
@@ -26,6 +28,11 @@ var (
 	// longWord matches more letters and digits in a row than a name has without a capital.
 	longWord = regexp.MustCompile(`[a-z\d]{21}`)
 )
+
+// templateName returns the template of a header as the framework has written it, on one line.
+func templateName(header string) string {
+	return activity.Clip(strings.Join(strings.Fields(unescaped(header)), " "))
+}
 
 // routeName returns the route of a header without values, so that /teams/7/tasks becomes
 // /teams/:id/tasks. values has the text of the request's parameters, in lower case.

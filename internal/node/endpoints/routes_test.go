@@ -1,7 +1,9 @@
 package endpoints
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -45,6 +47,31 @@ func TestRouteNamesHaveNoValues(t *testing.T) {
 	}
 	if got := routeName(strings.Repeat("/a", 50_000), nil); len(got) > 520 {
 		t.Errorf("a name has %d bytes", len(got))
+	}
+}
+
+func TestATemplateStaysAsItIs(t *testing.T) {
+	for template, want := range map[string]string{
+		"/admin/groups/edit/{pk}/":       "/admin/groups/edit/{pk}/",
+		"/api/2027-01/(:locale)/b,a/%41": "/api/2027-01/(:locale)/b,a/%41",
+		"/a\nb":                          "/a b",
+	} {
+		in := &request{}
+		if err := json.Unmarshal([]byte(`{"statements": [{"params": ["admin"]}]}`), in); err != nil {
+			t.Fatal(err)
+		}
+		in.identify(http.Header{routeHeader: {url.PathEscape(template)}, "Tidewire-Template": {"1"}})
+		if in.route != want {
+			t.Errorf("the route of %q is %q, want %q", template, in.route, want)
+		}
+	}
+}
+
+func TestAListOfAllRowsGetsNoAdviceAboutATenant(t *testing.T) {
+	d := newDraft(withTables().tables)
+	d.add("SELECT * FROM tasks", nil)
+	if reads := readsOf(d); len(reads) != 1 || strings.Contains(reads[0].Fix, "team_id") {
+		t.Errorf("the reads are %+v", reads)
 	}
 }
 

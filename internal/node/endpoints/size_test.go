@@ -71,3 +71,26 @@ func TestADeepBoardKeepsItsKeysAndColumns(t *testing.T) {
 	}
 	t.Logf("%d characters", len(sealed))
 }
+
+// A dashboard counts the rows of many wide tables, and names none of their columns.
+func TestCountsOfManyTablesKeepTheirSignals(t *testing.T) {
+	t.Parallel()
+	known := map[row.Name]*description{}
+	for i := range 14 {
+		table := &analysis.Table{Table: &row.Table{Name: row.Name{Schema: "public", Table: fmt.Sprint("table", i)}, Key: []int{0}}}
+		for column := range 30 {
+			table.Columns = append(table.Columns, row.Column{Name: fmt.Sprint("c", i, "_", column), Type: row.Type{Kind: row.Int}})
+			table.Profiles = append(table.Profiles, analysis.Profile{})
+		}
+		known[row.Name{Table: table.Name.Table}] = &description{table: table, session: &session{}}
+	}
+	tables := newTables(feed.NewMemory(), nil, nil)
+	tables.schema.Store(newSchema(row.PostgreSQL, known))
+	d, s := newDraft(tables), newSealer(nil)
+	for name := range known {
+		d.add("SELECT count(*) FROM "+name.Table, nil)
+	}
+	if watches := s.open(d.seal(s, newClock().ticket(0), "")).watches; len(watches) != len(known) || d.timed != nil {
+		t.Errorf("the ticket has %d watches, and the findings are %v", len(watches), d.timed)
+	}
+}

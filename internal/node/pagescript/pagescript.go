@@ -7,7 +7,7 @@ import (
 	"net/http"
 )
 
-// Path is where adapters fetch the script. They serve it on the application's origin.
+// Path has the script for adapters without a copy. They serve it on the application's origin.
 const Path = "/v1/page.js"
 
 //go:embed dist/page.js
