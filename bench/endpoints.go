@@ -44,12 +44,17 @@ type endpointTrial struct {
 	writer  *kanbanWriter
 }
 
+// prepareEndpoints builds the backend's adapter, and starts its database.
+func prepareEndpoints(ctx context.Context) (*postgresStore, error) {
+	if err := buildEndpoints(ctx); err != nil {
+		return nil, err
+	}
+	return startPostgresStoreWith(ctx, kanbanSchema(endpointTenants))
+}
+
 // liveEndpoints compares live endpoints with polling, and then measures what a ticket costs.
 func liveEndpoints(ctx context.Context, _ []target) error {
-	if err := buildEndpoints(ctx); err != nil {
-		return err
-	}
-	db, err := startPostgresStoreWith(ctx, kanbanSchema(endpointTenants))
+	db, err := prepareEndpoints(ctx)
 	if err != nil {
 		return err
 	}

@@ -87,10 +87,7 @@ func allPacingParts(slow pacedBackend) []pacingPart {
 
 // pacing measures what the refreshes of open tabs cost a person who loads pages beside them.
 func pacing(ctx context.Context, _ []target) error {
-	if err := buildEndpoints(ctx); err != nil {
-		return err
-	}
-	db, err := startPostgresStoreWith(ctx, kanbanSchema(endpointTenants))
+	db, err := prepareEndpoints(ctx)
 	if err != nil {
 		return err
 	}

@@ -229,6 +229,24 @@ func TestASlowFirstRequestDoesNotHoldUpTheNextPage(t *testing.T) {
 	}
 }
 
+// A page with five queries of one route returns five times, and only the first is timed.
+func TestTicketsThatAreSignalledTogetherAllCountAsServed(t *testing.T) {
+	t.Parallel()
+	p := newPacer(0)
+	client := &namedClient{}
+	for range 5 {
+		sub := &subscription{client: client, state: dueByKey, took: 10 * ms, arrival: arrival{at: simulationStart}}
+		p.noteArrival(sub)
+		p.add(sub, simulationStart)
+		p.charge(sub, simulationStart)
+	}
+	returned := arrival{at: simulationStart.add(50 * ms), after: simulationStart}
+	p.noteArrival(&subscription{client: client, took: 10 * ms, arrival: returned})
+	if served := p.share.round.served; served != 50*ms {
+		t.Errorf("the backend has served %s, want 50ms", served)
+	}
+}
+
 func TestTheSpreadIsTheTimeForOneRequestOfEachVisiblePage(t *testing.T) {
 	t.Parallel()
 	subs := slices.Repeat([]*subscription{{took: 75 * ms}, {took: 75 * ms, isHidden: true}}, 2000)

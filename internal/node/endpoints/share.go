@@ -50,7 +50,8 @@ func (r *round) workersFor(work time.Duration, now instant) float64 {
 // pageReturn says that a signalled page has refetched.
 type pageReturn struct {
 	signalled, at instant
-	cost          time.Duration
+	cost          time.Duration // of each request
+	requests      int
 	isLate        bool
 }
 
@@ -66,7 +67,7 @@ func (s *share) noteReturn(page pageReturn) {
 	}
 	r.lastReturn = page.at
 	r.returned++
-	r.served += page.cost
+	r.served += time.Duration(page.requests) * page.cost
 	if page.isLate {
 		r.late++
 	} else if page.signalled > s.changedAt {

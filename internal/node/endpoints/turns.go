@@ -37,6 +37,8 @@ type turn struct {
 	at      instant
 	lane    *lane // that has paid; nil once the page has returned
 	charged time.Duration
+	// signals counts the viewer's tickets that were signalled together, and so refetch together.
+	signals int
 	// unloaded is the time of the request without a queue.
 	unloaded   time.Duration
 	hadOwnCost bool
@@ -51,6 +53,10 @@ func (ts *turns) begin(sub *subscription, now instant, at price) {
 		ts.byViewer[v] = &turn{}
 	}
 	t := ts.byViewer[v]
+	if t.lane == nil || now.since(t.at) > pageGatherTime {
+		t.signals = 0
+	}
+	t.signals++
 	t.at = now
 	t.lane = sub.lane
 	t.charged = at.cost
@@ -80,7 +86,8 @@ func (ts *turns) end(t *turn, sub *subscription) pageReturn {
 	t.usualWay += min((way-t.usualWay)/2, t.usualWay/8)
 	t.lane = nil
 	isLate := waited > max(leastLate, t.unloaded/2)
-	return pageReturn{signalled: t.at, at: a.at, cost: min(t.charged, 2*sub.took), isLate: isLate}
+	cost := min(t.charged, 2*sub.took)
+	return pageReturn{signalled: t.at, at: a.at, cost: cost, requests: t.signals, isLate: isLate}
 }
 
 // estimateWay returns how long the way of a viewer's first turn would have been without a queue. A
