@@ -40,15 +40,18 @@ export interface Frame {
   readonly head?: string
   readonly lang?: string
   readonly ticket?: string
+  /** The public URL of Tidewire. */
+  readonly url?: string
 }
 
 let tickets = 0
 
 /** Responds with a page, as an adapter does. */
-export function sendPage(res: Response, body: string, { head = '', lang = 'en', ticket }: Frame = {}): void {
+export function sendPage(res: Response, body: string, { head = '', lang = 'en', ticket, url = '/' }: Frame = {}): void {
   const given = ticket ?? `t${++tickets}`
+  const tag = `<meta name="tidewire" content="${given}" data-url="${url}">`
   res.set('Tidewire-Ticket', given).send(`<!doctype html><html lang="${lang}"><head><script src="/_stage.js"></script>
-    <title>Page</title>${head}<meta name="tidewire" content="${given}" data-url="/"></head><body>${body}</body></html>`)
+    <title>Page</title>${head}</head><body>${body}</body></html>${tag}`)
 }
 
 /** One tab, and the application behind it. */
@@ -68,6 +71,14 @@ export class Tab {
   /** Serves a body at a path. It is rendered for each request. */
   serve(path: string, body: (req: Request) => string, frame: () => Frame = () => ({})): void {
     this.app.get(path, (req, res) => sendPage(res, body(req), frame()))
+  }
+
+  /** Lets the application answer all requests for another host, none of which leaves the browser. */
+  async serveAs(host: string): Promise<void> {
+    await (this.page as Page).route(`http://${host}/**`, async (route) => {
+      const response = await route.fetch({ url: this.url + new URL(route.request().url()).pathname })
+      await route.fulfill({ response })
+    })
   }
 
   /** Loads a path, and lets the page grow older. By default, its first seconds are then over. */

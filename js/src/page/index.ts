@@ -1,5 +1,5 @@
 // The script that an adapter adds to each page. It waits for the page's ticket, and then merges
-// what the server has changed, or offers a refresh. The server embeds it as /v1/page.js.
+// what the server has changed, or offers a refresh. Each adapter's package has a copy of it.
 import { type Origin, originOfLoad } from '../merge/answer.js'
 import { onEdit } from '../merge/edits.js'
 import { watchScripts } from '../merge/loading.js'
@@ -11,12 +11,14 @@ import { on } from './events.js'
 import { Hand } from './hand.js'
 import { Listeners } from './listeners.js'
 import { LivePage, type Tab } from './live-page.js'
+import { watchReferrers } from './referrer.js'
 import { holdSubmissions } from './submission.js'
+import { isVisitorsOwn, tagOf } from './tag.js'
 import { beginWrite, watchWrites } from './writes.js'
 
 const TICKET = 'Tidewire-Ticket'
 const VISIT_MS = 1000
-const metaOf = () => document.querySelector<HTMLMetaElement>('meta[name=tidewire]')
+const ticketInTag = () => tagOf(document.body)?.content
 let url: string | undefined
 let page: LivePage | undefined
 
@@ -33,10 +35,19 @@ const tab: Tab = {
  * has. That body is therefore treated as an answer.
  */
 function begin(ticket: string | null | undefined, exact?: Merge): void {
-  url ??= metaOf()?.dataset.url
+  const tag = tagOf(document.body)
+  url ??= tag?.dataset.url
   page?.stop()
   page = undefined
-  if (ticket && url) page = new LivePage(refresherAt(url), ticket, exact ?? new Merge(document.body, 'answer'), tab)
+  if (!ticket || !url) return
+  const mayDial = !isVisitorsOwn(url)
+  if (!mayDial) console.warn(`tidewire: this page polls, because ${url} is your own machine; set TIDEWIRE_PUBLIC_URL`)
+  page = new LivePage(
+    { refresher: refresherAt(url), mayDial },
+    ticket,
+    exact ?? new Merge(document.body, 'answer'),
+    tab,
+  )
 }
 
 function followTurbo(): void {
@@ -47,18 +58,19 @@ function followTurbo(): void {
     if (detail.action === 'restore' || detail.fetchResponse?.redirected) origin = 'answer'
   })
   on('turbo:before-render', ({ detail: { newBody } }) => {
+    tagOf(newBody)
     visit = { body: newBody, merge: new Merge(newBody, origin) }
     origin = 'request'
   })
   on('turbo:render', () => {
-    begin(metaOf()?.content, visit?.body === document.body ? visit.merge : undefined)
+    begin(ticketInTag(), visit?.body === document.body ? visit.merge : undefined)
     visit = undefined
   })
 }
 
 /**
- * A visit of htmx replaces the body's children, and leaves the head with its old ticket. Any other
- * GET fills a region from another address. Versions 2 and 4 report both by different events.
+ * A visit of htmx replaces the body's children, and may leave out the ticket's tag. Any other GET
+ * fills a region from another address. Versions 2 and 4 report both by different events.
  */
 function followHtmx(): void {
   function leaveAlone(region: EventTarget | null): void {
@@ -68,7 +80,10 @@ function followHtmx(): void {
     if (detail.target === document.body) begin(detail.xhr?.getResponseHeader(TICKET))
     else if (detail.requestConfig?.verb === 'get') leaveAlone(target)
   })
-  on('htmx:historyRestore', () => begin('none'))
+  on('htmx:historyRestore', () => {
+    begin('none')
+    page?.lacksTicket()
+  })
 
   const fills = new WeakSet<object>()
   on('htmx:before:swap', ({ detail: { ctx, tasks } }) => {
@@ -90,7 +105,7 @@ function followAddress(): void {
 
 function followLoad(): void {
   if (document.readyState !== 'loading') {
-    begin(metaOf()?.content)
+    begin(ticketInTag())
     return
   }
   const stopWatching = watchScripts()
@@ -98,7 +113,9 @@ function followLoad(): void {
     const origin = originOfLoad()
     // The user's write may have led here.
     if (origin === 'answer') beginWrite()()
-    begin(metaOf()?.content, new Merge(document.body, origin, stopWatching()))
+    const changes = stopWatching()
+    const ticket = ticketInTag()
+    begin(ticket, new Merge(document.body, origin, changes))
   }
   // This event comes after the parser has ended, and before deferred scripts run.
   document.addEventListener('readystatechange', beginExactly, { once: true })
@@ -112,6 +129,7 @@ holdSubmissions(
 watchWrites(() => url && refresherAt(url).wake())
 onEdit(() => page?.update())
 adaptDjangoAdmin()
+watchReferrers()
 followTurbo()
 followHtmx()
 followAddress()

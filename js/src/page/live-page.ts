@@ -8,14 +8,16 @@ import { Follower, type Reason, type RefreshState, type Subject } from '../refet
 import type { Refresher } from '../refetch/refresher.js'
 import type { Hand } from './hand.js'
 import type { Listeners } from './listeners.js'
+import { addressNow, referrerOfPage } from './referrer.js'
 import { Screen } from './screen.js'
+import { takeTag } from './tag.js'
 
 /** The ticket of a page whose request has written, so that a refresh would repeat an action. */
 const PAUSED = 'paused'
+/** An adapter that has given the ticket `none` asks for no other within this time. */
+const ADAPTER_PAUSE_MS = 5000
 const TIMEOUT_MS = 25_000
 const ASSET = ':is(script[src],script[type=importmap],link[rel=stylesheet]):not(noscript *)'
-
-const addressNow = () => location.href.replace(/#.*/, '')
 
 /** Returns what names a page's scripts and styles. */
 const assetsOf = (page: Document): string[] =>
@@ -26,6 +28,13 @@ export interface Tab {
   readonly hand: Hand
   readonly listeners: Listeners
   readonly notice: Notice
+}
+
+/** Where a page gets its signals. */
+export interface Source {
+  readonly refresher: Refresher
+  /** Without this, the page uses no ticket and polls. */
+  readonly mayDial: boolean
 }
 
 /** Why a page makes no further request. */
@@ -51,10 +60,12 @@ export class LivePage implements Subject {
   readonly merge: Merge
 
   readonly #refresher: Refresher
+  readonly #mayDial: boolean
   readonly #notice: Notice
   readonly #follower: Follower
   readonly #screen: Screen
   readonly #assets = assetsOf(document)
+  readonly #referrer = referrerOfPage()
   /** The address for which the page has, or has asked for, its ticket. */
   #address = addressNow()
   #refresh: Refresh | undefined
@@ -62,12 +73,13 @@ export class LivePage implements Subject {
   #isOverdue = false
   #end: End | undefined
 
-  constructor(refresher: Refresher, ticket: string, merge: Merge, { hand, listeners, notice }: Tab) {
+  constructor({ refresher, mayDial }: Source, ticket: string, merge: Merge, { hand, listeners, notice }: Tab) {
     this.merge = merge
     this.#refresher = refresher
+    this.#mayDial = mayDial
     this.#notice = notice
     // Any request for a page may have an effect that nobody sees, so even the first check is late.
-    this.#follower = new Follower(refresher, this, { isBlind: true })
+    this.#follower = new Follower(refresher, this, { isBlind: true, afterNoneMs: ADAPTER_PAUSE_MS })
     this.#screen = new Screen(merge, {
       hand,
       listeners,
@@ -98,6 +110,11 @@ export class LivePage implements Subject {
     this.#screen.update()
   }
 
+  /** Fetches the page at once, because its body has come without a ticket. */
+  lacksTicket(): void {
+    this.#follower.lacksTicket()
+  }
+
   /** Gets the ticket for another address, if a script has changed that. */
   navigated(): void {
     if (this.#address === addressNow() || this.#end) return
@@ -124,6 +141,9 @@ export class LivePage implements Subject {
     request.setRequestHeader('Tidewire-Live', 'page')
     request.setRequestHeader('Accept', 'text/html')
     request.setRequestHeader('Cache-Control', 'no-cache')
+    // No response has this tag. With it, the browser sends no condition that could bring status 304.
+    request.setRequestHeader('If-None-Match', '"tidewire"')
+    request.setRequestHeader('Tidewire-Referer', this.#referrer || 'none')
     request.onloadend = () => {
       if (this.#refresh !== refresh) return
       if (refresh.address === addressNow()) this.#receive(refresh)
@@ -147,6 +167,7 @@ export class LivePage implements Subject {
     const { status, responseURL, responseXML: page } = request
     const get = (name: string) => request.getResponseHeader(name)
     const ticket = get('Tidewire-Ticket')
+    takeTag(page?.body ?? null)
     this.#refresher.observe({ status, headers: { get } })
     if (coverageOf(status) === 'failed') {
       this.#follower.ended({ coverage: 'failed', tickets: [] })
@@ -174,8 +195,8 @@ export class LivePage implements Subject {
   }
 
   #follow(ticket: string | null, after: string | undefined, data: Outcome['data']): void {
-    const tickets = ticket ? [{ ticket, after }] : []
-    this.#follower.ended({ coverage: ticket ? 'complete' : 'missing', tickets, data })
+    const tickets = ticket && this.#mayDial ? [{ ticket, after }] : []
+    this.#follower.ended({ coverage: tickets.length ? 'complete' : 'missing', tickets, data })
   }
 
   #pause(offer: Offer | undefined): void {

@@ -12,6 +12,8 @@ export const GATHER_MS = 20
 const MAX_TRUST_MS = 300_000
 /** The server has forgotten a signal after this time. */
 const MAX_HELD_MS = 60_000
+/** Each server of a CDN may have its own copy of a response, with another ticket. */
+const MAX_SPENT = 8
 /** One check may have coincided with a change whose signal was on its way. */
 const MISSES_TO_DISTRUST = 2
 
@@ -95,11 +97,14 @@ export class Follower {
   readonly #page: Page
   readonly #pace: Pace
   readonly #intervalMs: number
+  readonly #afterNoneMs: number
   /** It is undefined before the first fetch has ended, and after `forget`. */
   #coverage: Coverage | undefined
   #tickets: readonly Ticket[] = []
   /** The tickets that a signal has ended since the last fetch. */
   #signalledTickets: readonly Ticket[] = []
+  /** The last tickets that were signalled. One that comes back is from a cache, as is its data. */
+  #spent: readonly string[] = []
   /** The refetch that a signal, or an unusable ticket, has asked for. */
   #outdated: Due | undefined
   /** The refetch in progress. */
@@ -120,12 +125,16 @@ export class Follower {
   /** Retries in a row. */
   #failures = 0
 
-  /** A subject that cannot compare its data gives no reason for distrust, so it is `blind`. */
-  constructor(page: Page, subject: Subject, { intervalMs = INTERVAL_MS, isBlind = false }) {
+  /**
+   * A subject that cannot compare its data gives no reason for distrust, so it is `blind`.
+   * `afterNoneMs` is the time until the first retry after the ticket `none`.
+   */
+  constructor(page: Page, subject: Subject, { intervalMs = INTERVAL_MS, isBlind = false, afterNoneMs = INTERVAL_MS }) {
     this.#page = page
     this.#pace = new Pace(page.signals)
     this.subject = subject
     this.#intervalMs = intervalMs
+    this.#afterNoneMs = afterNoneMs
     this.#trustMs = isBlind ? MAX_TRUST_MS : POLL_MS
   }
 
@@ -187,7 +196,8 @@ export class Follower {
 
   /** Records the end of a fetch, whoever has started it. */
   ended(outcome: Outcome): void {
-    const { coverage, tickets, endedAt = performance.now() } = outcome
+    const { coverage, endedAt = performance.now() } = outcome
+    const tickets = outcome.tickets.map((one) => (this.#spent.includes(one.ticket) ? { ticket: NO_TICKET } : one))
     const wasOutdated = this.#outdated !== undefined
     if (this.#running) this.#judge(this.#running, outcome)
     this.#running = undefined
@@ -197,10 +207,10 @@ export class Follower {
     this.#activity = this.#page.activity
     if (coverage !== 'failed') this.#pace.noteCurrent(endedAt)
     const fresh = tickets.map((ticket) => ({ ...ticket, heldMs: this.#heldMs }))
-    this.#follow(coverage, [...this.#ticketsToKeep(outcome), ...fresh])
+    this.#follow(coverage, [...this.#ticketsToKeep({ coverage, tickets }), ...fresh])
     this.#signalledTickets = []
     this.#heldMs = undefined
-    if (coverage === 'failed' && wasOutdated) this.#retry(endedAt)
+    if (coverage === 'failed' && wasOutdated) this.#retry(endedAt, INTERVAL_MS)
   }
 
   /** Records the end of a fetch that has added to the data, and has left the rest as it was. */
@@ -300,7 +310,9 @@ export class Follower {
 
   #subscribe(): void {
     const earlier = this.#cancels ?? []
-    this.#cancels = this.#tickets.map((ticket) => this.#page.signals.wait(ticket, (signal) => this.#signalled(signal)))
+    this.#cancels = this.#tickets.map((ticket) =>
+      this.#page.signals.wait(ticket, (signal) => this.#signalled(ticket, signal)),
+    )
     // A ticket that stays keeps its subscription.
     for (const cancel of earlier) cancel()
   }
@@ -310,16 +322,17 @@ export class Follower {
     this.#cancels = undefined
   }
 
-  #signalled(signal: Signal): void {
+  #signalled(signalled: Ticket, signal: Signal): void {
     this.#pace.noteSignal(signal)
     if (signal.kind === 'unavailable') {
-      if (!this.#outdated) this.#retry(performance.now())
+      if (!this.#outdated) this.#retry(performance.now(), isNone(signalled) ? this.#afterNoneMs : INTERVAL_MS)
       inDevelopment(() => explain(this.subject, "Tidewire cannot serve its ticket; see the backend's log"))
     } else if (signal.kind === 'changed') {
       this.#failures = 0
       if (this.#outdated?.reason !== 'signal') {
         this.#outdated = { reason: 'signal', at: performance.now() + GATHER_MS, cause: signal.cause }
       }
+      this.#spent = [signalled.ticket, ...this.#spent].slice(0, MAX_SPENT)
       this.#signalledTickets = this.#tickets
       this.#tickets = []
       if (this.#cancels) this.#subscribe()
@@ -327,9 +340,9 @@ export class Follower {
     this.#page.wake()
   }
 
-  /** Plans a refetch after 1 s, doubling with each failure until the query is polled. */
-  #retry(since: number): void {
-    const delayMs = this.#pace.retryMs(INTERVAL_MS * 2 ** this.#failures)
+  /** Plans a refetch after a time that doubles with each failure, until the query is polled. */
+  #retry(since: number, firstMs: number): void {
+    const delayMs = this.#pace.retryMs(firstMs * 2 ** this.#failures)
     this.#failures++
     this.#outdated = { reason: 'retry', at: since + delayMs }
   }

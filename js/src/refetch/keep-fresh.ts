@@ -6,6 +6,7 @@ import { type Attempt, type Exchange, MAX_STREAM_MS, type Refetch, STREAMED } fr
 import { type Cache, FollowedQuery } from './followed-query.js'
 import { GATHER_MS, type Reason, type RefreshState } from './follower.js'
 import { type Refresher, type RefreshOptions, refresherOf, type SignalSource } from './refresher.js'
+import { NO_TICKET } from './signals.js'
 import type { CacheEvent, MutationEvent, Query, QueryClientLike } from './tanstack.js'
 
 type Fetch = (input: RequestInfo | URL, init?: RequestInit) => Promise<Response>
@@ -109,7 +110,8 @@ class FollowedCache implements Cache {
     } finally {
       const exchange: Exchange = {
         status: response?.status ?? 0,
-        ticket: response?.headers.get('Tidewire-Ticket') || null,
+        // A batch with status 207 has a rejected part. The others soon try again without that.
+        ticket: response?.headers.get('Tidewire-Ticket') || (response?.status === 207 ? NO_TICKET : null),
         isEventStream: /^text\/event-stream/i.test(response?.headers.get('Content-Type') ?? ''),
         after,
         answeredAt: performance.now(),

@@ -380,7 +380,7 @@ describe('queries whose requests start later', () => {
 
   it('go on without the one that has failed their batch', async () => {
     const page = new Page()
-    page.script = (_, { url }) => (url.includes('b') ? { status: 207, ticket: 'none' } : {})
+    page.script = (_, { url }) => (url.includes('b') ? { status: 207, ticket: '' } : {})
     page.observe('a', { queryFn: () => page.load('a') })
     page.observe('b', { queryFn: () => page.load('b').then(() => Promise.reject(new Error('forbidden'))) })
     await pass(2000)

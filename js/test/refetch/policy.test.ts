@@ -115,6 +115,18 @@ describe.each(Object.entries(ways))('%s', (name, way) => {
     expect(page.countSince(performance.now() - 2 * MINUTE)).toBeLessThanOrEqual(5)
   })
 
+  it('backs off if a cache keeps returning tickets that have been signalled', async () => {
+    const page = await open((site) => Object.assign(site, { script: (n: number) => ({ ticket: `cached${n % 2}` }) }))
+    for (let round = 0; round < 1200; round++) {
+      page.change()
+      await pass(100)
+    }
+    expect([Math.min(...page.gaps.slice(-2)) > 25, page.state()]).toEqual([true, 'polled'])
+    page.script = () => ({})
+    await pass(30_000)
+    expect(page.state()).toBe('live')
+  })
+
   it('polls while Tidewire is down, and is live again when it is back', async () => {
     const page = await open()
     await pass(20 * MINUTE)

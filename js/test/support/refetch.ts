@@ -63,6 +63,8 @@ export class Site {
 
   readonly #waits = new Map<string, Sent & { readonly socket: FakeSocket }>()
   #signals = 0
+  /** A test may empty `requests`, and tickets must still differ. */
+  #served = 0
 
   constructor() {
     pages++
@@ -150,9 +152,11 @@ export class Site {
     const asked = { url, at: performance.now(), method: init?.method, live }
     const n = this.requests.push(asked)
     const { version } = this
+    this.#served++
+    const fresh = `t${this.#served}`
     await new Promise((resolve) => setTimeout(resolve, this.latencyMs))
     const { status = 200, data = version, bodyMs, ...script } = this.script(n, asked)
-    const ticket = script.ticket ?? (status === 200 && !asked.method ? `t${n}` : '')
+    const ticket = script.ticket ?? (status === 200 && !asked.method ? fresh : '')
     const headers = new Headers({ ...script.headers, ...(ticket && { 'Tidewire-Ticket': ticket }) })
     setTimeout(this.onResponse, 1)
     return {
