@@ -2,8 +2,11 @@ import gzip
 import unittest
 from unittest.mock import patch
 
+from fastapi import FastAPI
+
 from tidewire import ASGIMiddleware
 from tidewire._client import Client
+from tidewire._exchange import SCRIPT
 from tidewire._recording import current
 
 PAGE = b"<head></head>"
@@ -12,8 +15,7 @@ HTML = (b"content-type", b"text/html")
 
 class ASGITest(unittest.IsolatedAsyncioTestCase):
     def setUp(self):
-        self.enterContext(patch.object(Client, "ticket", return_value="t"))
-        self.enterContext(patch.object(Client, "script", return_value=b"script"))
+        self.ticket = self.enterContext(patch.object(Client, "ticket", return_value="t"))
 
     async def serve(self, headers, parts, ends=True, path="/", root=""):
         """Returns the headers and the body that leave the middleware, for a response in parts."""
@@ -26,21 +28,47 @@ class ASGITest(unittest.IsolatedAsyncioTestCase):
             if ends:
                 await send({"type": "http.response.body"})
 
+        return await self.get(app, path=path, root_path=root)
+
+    async def get(self, app, **scope):
         async def collect(message):
             sent.append(message)
 
         sent = []
-        scope = {"type": "http", "method": "GET", "path": path, "root_path": root, "headers": []}
-        await ASGIMiddleware(app)(scope, None, collect)
+        scope = {"type": "http", "method": "GET", "headers": [], "query_string": b"", **scope}
+        await ASGIMiddleware(app, key="key")(scope, None, collect)
         return sent[0]["headers"], b"".join(message.get("body", b"") for message in sent)
 
     async def test_the_script_is_below_the_root(self):
-        _, body = await self.serve(
-            [HTML, (b"content-length", b"13")], [PAGE], path="/a/", root="/a"
-        )
-        self.assertIn(b'src="/a/_tidewire.js"', body)
-        _, body = await self.serve([], [], path="/a/_tidewire.js", root="/a")
-        self.assertEqual(body, b"script")
+        _, body = await self.serve([], [], path="/a/_tidewire/script", root="/a")
+        self.assertEqual(body, SCRIPT)
+
+    async def test_the_root_never_names_another_origin(self):
+        for root, want in [
+            ("/a/", "/a"),
+            ("//host", "/host"),
+            ("/\\host", "/%5Chost"),
+            ("/\t/host", "/%09/host"),
+            ("https://host", "/https%3A//host"),
+            ('/é"', "/%C3%A9%22"),
+        ]:
+            with self.subTest(root):
+                _, body = await self.serve([HTML, (b"content-length", b"13")], [PAGE], root=root)
+                self.assertIn(f'src="{want}/_tidewire/script"', body.decode())
+
+    async def test_a_template_has_no_value_of_the_request(self):
+        inner = FastAPI()
+        inner.get("/tasks/{pk:int}")(lambda: current.get().add("SELECT 1", None, ""))
+        app = FastAPI()
+        app.mount("/v1", inner)
+        app.mount("/of/{team}", inner)
+        for path, want in [
+            ("/a/v1/tasks/7", ("/v1/tasks/{pk}", True)),
+            ("/a/of/red/tasks/7", ("/a/of/red/tasks/7", False)),
+        ]:
+            with self.subTest(path):
+                await self.get(app, path=path, root_path="/a", headers=[(b"tidewire-live", b"1")])
+                self.assertEqual(self.ticket.call_args.args[1], want)
 
     async def test_cookies_keep_their_own_lines(self):
         cookies = [(b"set-cookie", b"a=1"), (b"set-cookie", b"b=2")]

@@ -2,12 +2,13 @@ import json
 import os
 import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from unittest.mock import patch
 
-from tidewire import ASGIMiddleware
-from tidewire._client import Client
+from tidewire._client import Client, Route, _SlowWaits, _UnusableError
 from tidewire._recording import Recording
+from tidewire._settings import Settings
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -31,13 +32,13 @@ class ClientTest(unittest.TestCase):
         self.addCleanup(self.server.server_close)
         self.addCleanup(self.server.shutdown)
         # No test depends on the speed of the machine.
-        self.enterContext(patch.multiple("tidewire._client", TIMEOUT_SECONDS=120, PAUSE_SECONDS=0))
-        self.enterContext(patch.dict(os.environ, TIDEWIRE_KEY=""))
-        self.url = f"http://127.0.0.1:{self.server.server_port}"
-        self.client = Client(self.url, "key", None)
+        limits = {"TIMEOUT_SECONDS": 120, "SLOW_SECONDS": 120, "PAUSE_SECONDS": 0}
+        self.enterContext(patch.multiple("tidewire._client", **limits))
+        self.settings = Settings(url=f"http://127.0.0.1:{self.server.server_port}", key="key")
+        self.client = Client(self.settings)
 
     def ticket(self):
-        return self.client.ticket(Recording(), "/", is_page=False)
+        return self.client.ticket(Recording(), Route("/", is_template=True), is_page=False)
 
     def test_a_connection_is_used_again_but_not_by_a_forked_process(self):
         first = self.ticket()
@@ -55,23 +56,29 @@ class ClientTest(unittest.TestCase):
     def test_a_wrong_answer_gives_none(self):
         for answer in [b"<html>", b"[]", b"{}", b'{"ticket":1}', b'{"ticket":"\\"><"}']:
             self.server.answer = answer
-            self.client = Client(self.url, "key", None)
+            self.client = Client(self.settings)
             with self.subTest(answer), self.assertLogs("tidewire") as logs:
                 self.assertEqual([self.ticket(), self.ticket()], ["none", "none"])
                 self.assertEqual(len(logs.output), 1)
 
-    def test_a_missing_key_gives_none(self):
-        self.client = Client(self.url, None, None)
-        with self.assertLogs("tidewire") as logs:
-            self.assertEqual(self.ticket(), "none")
-        self.assertIn("TIDEWIRE_KEY", logs.output[0])
+    def test_slow_answers_give_none(self):
+        limits = patch.multiple("tidewire._client", SLOW_SECONDS=-1, MAX_WAITED_SECONDS=-1)
+        with limits, self.assertLogs("tidewire") as logs:
+            self.assertEqual([self.ticket(), self.ticket()], ["none", "none"])
+        self.assertEqual(len(logs.output), 1)
+        self.assertIn("slow answers", logs.output[0])
 
-    def test_a_wrong_setting_is_named(self):
-        for options, name in [
-            ({"url": "127.0.0.1:8080"}, "TIDEWIRE_URL"),
-            ({"key": "a\nb"}, "TIDEWIRE_KEY"),
-            ({"skip": "/reports"}, "skip"),
-            ({"skip": ["reports"]}, "skip"),
-        ]:
-            with self.subTest(options), self.assertRaisesRegex(ValueError, name):
-                ASGIMiddleware(None, **options)
+
+class SlowWaitsTest(unittest.TestCase):
+    def test_each_thread_has_its_own_sum(self):
+        waits = _SlowWaits()
+        waits.add(0, 1.2)
+        with ThreadPoolExecutor() as pool:
+            pool.submit(waits.add, 2, 2.2).result()
+        self.assertRaises(_UnusableError, waits.add, 2, 2.2)
+
+    def test_quick_and_old_waits_do_not_count(self):
+        waits = _SlowWaits()
+        waits.add(0, 1.24)
+        waits.add(2, 2.04)
+        waits.add(5, 6.24)

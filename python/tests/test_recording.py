@@ -52,3 +52,10 @@ class RecordingTest(unittest.TestCase):
         large = ("a" * (MAX_BYTES // 2), [], "")
         self.assertEqual(len(recorded(large, large, large)), 1)
         self.assertEqual(recorded(large, ("b" * (MAX_BYTES // 2), [], ""))[1], UNKNOWN)
+
+    def test_a_write_that_cannot_be_sent_is_a_call(self):
+        for given in [("DELETE %s", [], "$"), ("/* a */ DELETE " + "a" * MAX_BYTES, [], "")]:
+            recording = Recording()
+            recording.add(*given)
+            self.assertEqual(list(recording.statements), ['{"sql":"CALL"}'])
+            self.assertEqual(recording.writes, {"CALL"})

@@ -4,10 +4,11 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, MutableMapping
 from typing import Any
 
-from ._client import Client
-from ._exchange import SCRIPT_PATH, Exchange, Reply, prefixes_of, script_reply
+from ._client import Route
+from ._exchange import SCRIPT, SCRIPT_HEADERS, SCRIPT_PATH, Adapter, Exchange, Reply
 from ._page import MAX_PAGE_BYTES
 from ._recording import current
+from ._settings import Settings
 
 Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
@@ -20,8 +21,11 @@ RawHeaders = list[tuple[bytes, bytes]]
 class ASGIMiddleware:
     """Makes pages and JSON endpoints live. It has to enclose all other middleware.
 
-    `url`, `key` and `public_url` default to TIDEWIRE_URL, TIDEWIRE_KEY and TIDEWIRE_PUBLIC_URL.
-    `skip` lists prefixes of paths to leave alone. A refresh never changes `session_cookie`.
+    `url`, `key`, `public_url` and `enabled` default to TIDEWIRE_URL, TIDEWIRE_KEY,
+    TIDEWIRE_PUBLIC_URL and TIDEWIRE_ENABLED. Unless it is enabled, the middleware leaves the
+    requests of Starlette's TestClient alone. `skip` lists prefixes of paths to leave alone, and
+    `cached_pages` lists prefixes of pages that are live although shared caches may keep them. A
+    refresh never changes `session_cookie`.
     """
 
     def __init__(
@@ -31,30 +35,41 @@ class ASGIMiddleware:
         url: str | None = None,
         key: str | None = None,
         public_url: str | None = None,
+        enabled: bool | None = None,
         skip: Iterable[str] = (),
+        cached_pages: Iterable[str] = (),
         session_cookie: str = "session",
     ) -> None:
         self._app = app
-        self._client = Client(url, key, public_url)
-        self._skip = prefixes_of(skip)
+        self._settings = Settings(
+            url=url,
+            key=key,
+            public_url=public_url,
+            enabled=enabled,
+            skip=skip,
+            cached_pages=cached_pages,
+        )
+        self._adapter = Adapter(self._settings, "cached_pages")
         self._session_cookie = session_cookie
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http" or scope["method"] != "GET":
             return await self._app(scope, receive, send)
+        host, _ = scope.get("client") or ("", 0)
+        if not self._settings.is_on(is_test=host == "testclient"):
+            return await self._app(scope, receive, send)
         root = scope.get("root_path", "")
         path = scope["path"].removeprefix(root.rstrip("/"))
         if path == SCRIPT_PATH:
-            reply = await asyncio.to_thread(script_reply, self._client)
+            reply = Reply(200, SCRIPT_HEADERS, SCRIPT)
             await send(_start_of({"type": "http.response.start"}, reply))
             return await send({"type": "http.response.body", "body": reply.body})
-        if path.startswith(self._skip):
+        if path.startswith(self._settings.skip):
             return await self._app(scope, receive, send)
 
         headers = _decode(scope["headers"])
-        exchange = Exchange(self._client, headers.get("tidewire-live"), root)
-        accepted = (headers.get("accept", ""), headers.get("accept-encoding", ""))
-        scope["headers"] = _change(scope["headers"], exchange.request_changes(*accepted))
+        exchange = Exchange(self._adapter, headers.get, root, path)
+        scope["headers"] = _change(scope["headers"], exchange.request_changes())
         if exchange.is_live and f"{self._session_cookie}=" in headers.get("cookie", ""):
             send = _without_cookie(send, self._session_cookie)
         token = current.set(exchange.recording)
@@ -70,6 +85,7 @@ class _Response:
     def __init__(self, exchange: Exchange, scope: Scope, send: Send) -> None:
         self._exchange = exchange
         self._scope = scope
+        self._root = scope.get("root_path", "")  # Each Mount adds to this while it routes.
         self._send = send
         self._reply = Reply(0, {})
         self._held: list[Message] = []  # The start and parts of the body, or nothing.
@@ -116,11 +132,23 @@ class _Response:
         start, *parts = self._held
         self._held = []
         self._reply.body = b"".join(part.get("body", b"") for part in parts)
-        template = getattr(self._scope.get("route"), "path", None)
-        route = self._scope.get("root_path", "") + template if template else self._scope["path"]
+        route = _route_of(self._scope, self._root)
         await asyncio.to_thread(self._exchange.finish, self._reply, route)
         await self._send(_start_of(start, self._reply))
         await self._send({"type": "http.response.body", "body": self._reply.body})
+
+
+def _route_of(scope: Scope, root: str) -> Route:
+    """Returns the template of FastAPI's matched route, with the paths of the mounts around it.
+
+    The scope has those paths with the request's values. So below a mount that has a parameter, the
+    result is the request's path.
+    """
+    route: Any = scope.get("route")
+    if not hasattr(route, "methods") or scope["path_params"].keys() - route.param_convertors:
+        return Route(scope["path"], is_template=False)
+    mounts = scope.get("root_path", "").removeprefix(root)
+    return Route(mounts + route.path_format, is_template=True)
 
 
 def _without_cookie(send: Send, name: str) -> Send:

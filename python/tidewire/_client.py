@@ -1,67 +1,89 @@
-"""Asks Tidewire for tickets, and for the page's script."""
+"""Asks Tidewire for tickets."""
 
 import json
-import logging
 import math
 import os
 import re
+import threading
 import time
 from collections import deque
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from urllib.parse import quote, urlsplit
+from typing import NamedTuple
+from urllib.parse import quote
 
 from ._recording import Recording
+from ._settings import Settings, logger
 
 NO_TICKET = "none"
 TIMEOUT_SECONDS = 0.25
 PAUSE_SECONDS = 5
-SCRIPT_TIMEOUT_SECONDS = 1
-SCRIPT_SECONDS = 3600
+# A thread may spend a quarter of its time on slow answers.
+SLOW_SECONDS = 0.05
+WINDOW_SECONDS = 5
+MAX_WAITED_SECONDS = 1.25
 MAX_IDLE_CONNECTIONS = 32
 MAX_ROUTE = 300
 
-_logger = logging.getLogger("tidewire")
+
+class Route(NamedTuple):
+    """The name of a request in Tidewire's console: a template such as /tasks/{pk}/, or the path."""
+
+    name: str
+    is_template: bool
 
 
-class _RefusedError(Exception):
-    """Tidewire has answered with another status than 200."""
+class _UnusableError(Exception):
+    """Tidewire answers, but with another status than 200 or too slowly. The text is the cause."""
 
 
-_FAILURES = (OSError, HTTPException, ValueError, LookupError, TypeError, _RefusedError)
+_FAILURES = (OSError, HTTPException, ValueError, LookupError, TypeError, _UnusableError)
+
+
+class _SlowWaits(threading.local):
+    """The time that each thread has lately waited for slow answers.
+
+    A thread is a worker under WSGI. Under ASGI it belongs to asyncio's pool, which is as limited.
+    """
+
+    _until = -math.inf
+    _sum = 0.0
+
+    def add(self, began: float, ended: float) -> None:
+        """Counts a wait, and raises if the thread has waited too much."""
+        if ended - began <= SLOW_SECONDS:
+            return
+        if ended >= self._until:
+            self._until = began + WINDOW_SECONDS
+            self._sum = 0
+        self._sum += ended - began
+        if self._sum > MAX_WAITED_SECONDS:
+            raise _UnusableError("slow answers have taken a quarter of a worker's time")
 
 
 class Client:
     """The connections to Tidewire. Threads and forked processes may share a client."""
 
-    def __init__(self, url: str | None, key: str | None, public_url: str | None) -> None:
-        url = url or os.environ.get("TIDEWIRE_URL") or "http://127.0.0.1:8080"
-        self.public_url = public_url or os.environ.get("TIDEWIRE_PUBLIC_URL") or url
-        self._key = (key or os.environ.get("TIDEWIRE_KEY", "")).strip()
-        self._url = urlsplit(url.rstrip("/"))
-        if self._url.scheme not in ("http", "https") or not self._url.hostname:
-            raise ValueError(f"TIDEWIRE_URL is {url!r}: use an address like http://127.0.0.1:8080")
-        if not (self._key.isascii() and self._key.isprintable()):
-            raise ValueError("TIDEWIRE_KEY is not printable ASCII: use one of the backend_keys")
-        self._address = (self._url.hostname, self._url.port)
+    def __init__(self, settings: Settings) -> None:
+        self._key = settings.key
+        self._url = settings.url
+        self._address = (self._url.hostname or "", self._url.port)
         self._idle: deque[HTTPConnection] = deque(maxlen=MAX_IDLE_CONNECTIONS)
         self._idle_owner = os.getpid()
         self._paused_until = -math.inf
+        self._slow_waits = _SlowWaits()
         self._logged: set[str] = set()
-        self._script: bytes | None = None
-        self._script_until = -math.inf
 
-    def ticket(self, recording: Recording, route: str, *, is_page: bool) -> str:
+    def ticket(self, recording: Recording, route: Route, *, is_page: bool) -> str:
         """Returns the ticket for some statements, or "none" after any failure."""
-        if not self._key:
-            self._log_once("key", "TIDEWIRE_KEY is not set, so pages poll")
-            return NO_TICKET
         if time.monotonic() < self._paused_until:
             return NO_TICKET
         headers = {
             "Authorization": f"Bearer {self._key}",
             "Content-Type": "application/json",
-            "Tidewire-Route": quote(route[:MAX_ROUTE], errors="replace"),
+            "Tidewire-Route": quote(route.name[:MAX_ROUTE], errors="replace"),
         }
+        if route.is_template:
+            headers["Tidewire-Template"] = "1"
         if is_page:
             headers["Tidewire-Page"] = "1"
         if recording.mysql_database:
@@ -74,34 +96,23 @@ class Client:
         age_ms = math.ceil((deadline - recording.began) * 1000)
         body = f'{{"age_ms":{age_ms},"statements":[{statements}]}}'.encode()
         try:
-            ticket: str = json.loads(self._call("/v1/tickets", body, headers, deadline))["ticket"]
+            ticket: str = json.loads(self._call(body, headers, deadline))["ticket"]
             if not re.fullmatch(r"[A-Za-z0-9_-]+", ticket):
                 raise ValueError("the answer has no valid ticket")
+            self._slow_waits.add(now, time.monotonic())
         except _FAILURES as error:
             self._paused_until = time.monotonic() + PAUSE_SECONDS
-            self._log_failure("tickets, so pages poll", error)
+            self._log_failure(error)
             return NO_TICKET
         return ticket
 
-    def script(self) -> bytes | None:
-        """Returns the page's script, or None if Tidewire has never delivered it."""
-        now = time.monotonic()
-        if self._script is None or now >= self._script_until:
-            self._script_until = now + PAUSE_SECONDS
-            try:
-                self._script = self._call("/v1/page.js", None, {}, now + SCRIPT_TIMEOUT_SECONDS)
-                self._script_until = now + SCRIPT_SECONDS
-            except _FAILURES as error:
-                self._log_failure("the page's script", error)
-        return self._script
-
-    def _call(self, path: str, body: bytes | None, headers: dict[str, str], until: float) -> bytes:
+    def _call(self, body: bytes, headers: dict[str, str], until: float) -> bytes:
         """Sends a request, and returns the body of a timely response with status 200."""
         connection = self._take_connection()
         was_idle = connection.sock is not None
         try:
             _limit(connection, until)
-            connection.request("POST" if body else "GET", self._url.path + path, body, headers)
+            connection.request("POST", self._url.path + "/v1/tickets", body, headers)
             _limit(connection, until)
             response = connection.getresponse()
             answer = response.read()
@@ -109,11 +120,11 @@ class Client:
         except _FAILURES as error:
             connection.close()
             if was_idle and not isinstance(error, TimeoutError):
-                return self._call(path, body, headers, until)  # The server had closed that one.
+                return self._call(body, headers, until)  # The server had closed that one.
             raise
         self._idle.append(connection)
         if response.status != 200:
-            raise _RefusedError(f"status {response.status}")
+            raise _UnusableError(f"status {response.status}")
         return answer
 
     def _take_connection(self) -> HTTPConnection:
@@ -126,14 +137,12 @@ class Client:
             kind = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
             return kind(self._address[0], self._address[1] or kind.default_port)
 
-    def _log_failure(self, wanted: str, error: Exception) -> None:
-        cause = str(error) if isinstance(error, _RefusedError) else type(error).__name__
-        self._log_once(wanted + cause, f"cannot get {wanted}: {self._address[0]}: {error}")
-
-    def _log_once(self, cause: str, message: str) -> None:
+    def _log_failure(self, error: Exception) -> None:
+        cause = str(error) if isinstance(error, _UnusableError) else type(error).__name__
         if cause not in self._logged:
             self._logged.add(cause)
-            _logger.warning("tidewire: %s", message)
+            host = self._address[0]
+            logger.warning("tidewire: cannot get tickets, so pages poll: %s: %s", host, error)
 
 
 def _limit(connection: HTTPConnection, deadline: float) -> None:

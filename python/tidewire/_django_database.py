@@ -10,6 +10,9 @@ from django.db.backends.signals import connection_created
 
 from ._recording import current
 
+# django.contrib.postgres runs this when a process opens its first connection.
+_TYPE_LOOKUP = "SELECT oid, typarray FROM pg_type WHERE typname = %s"
+
 
 def watch_connections() -> None:
     """Gives a recorder to each connection that this thread has, or that any thread opens."""
@@ -27,8 +30,8 @@ def _watch(connection: Any, **_: object) -> None:
 class _Recorder:
     """The execute wrapper of one connection.
 
-    It leaves out the database cache, and the writes of the session. Any request may cause those,
-    and they would pause its page.
+    It leaves out the database cache, the writes of the session and the set-up of the connection.
+    Any request may cause those, and they would pause its page or leave it to the timer.
     """
 
     def __init__(self, connection: Any) -> None:
@@ -53,7 +56,7 @@ class _Recorder:
         self, execute: Callable[..., object], sql: Any, params: Any, many: bool, context: object
     ) -> object:
         recording = current.get()
-        if recording is not None and not self._is_of_store(sql):
+        if recording is not None and not self._is_left_out(sql):
             if self._is_followed:
                 recording.mysql_database = self._mysql_database
                 recording.add(sql, ... if many else params, self._style)
@@ -61,11 +64,11 @@ class _Recorder:
                 recording.add_unknown(sql)
         return execute(sql, params, many, context)
 
-    def _is_of_store(self, sql: object) -> bool:
+    def _is_left_out(self, sql: object) -> bool:
         if not isinstance(sql, str):
             return False
         is_of_cache = any(clause in sql for clause in self._cache_clauses)
-        return is_of_cache or sql.startswith(self._session_writes)
+        return is_of_cache or sql.startswith(self._session_writes) or sql == _TYPE_LOOKUP
 
 
 def _cache_tables() -> list[str]:

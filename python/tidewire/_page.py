@@ -1,4 +1,4 @@
-"""Finds the head of an HTML page, and adds Tidewire's two tags to it."""
+"""Tells a whole HTML document from a fragment, and adds Tidewire's two tags to it."""
 
 import gzip
 import html
@@ -9,35 +9,38 @@ import zlib
 from dataclasses import dataclass
 
 MAX_PAGE_BYTES = 16 << 20
+MAX_STRAY_TAGS = 10
 
-# Comments and scripts are matched whole, since a tag in their text is not the page's own.
+_BEGINNING = re.compile(rb"(?:\xef\xbb\xbf)?\s*+<")
+# Comments, scripts and fields are matched whole, since a tag in their text is not the page's own.
+# The possessive `*+` keeps no state for backtracking, which would grow with an unclosed tag.
 _TAG = re.compile(
-    rb"<!--.*?(?:-->|\Z)|<script\b.*?(?:</script|\Z)"
-    rb"|(?P<start><head(?:\s[^<>]*)?>)|(?P<end></head\s*>)",
+    rb"(?P<comment><!--).*?(?:-->|\Z)|<script\b.*?(?:</script|\Z)|<textarea\b.*?(?:</textarea|\Z)"
+    rb"""|<(?P<name>[!a-z][^\s/>]*)(?:[^=>]+|=\s*+"[^"]*+"|=\s*+'[^']*+'|=)*+(?:>|\Z)""",
     re.IGNORECASE | re.DOTALL,
 )
 
 
 @dataclass
 class Page:
-    """A page without compression, and the offsets between which its head has its content."""
+    """A page without compression, and the offset at which the script's tag belongs."""
 
     markup: bytes
-    start: int
-    end: int
+    offset: int
     is_gzip: bool
 
-    def with_tags(self, script_url: str, policy: str, ticket: str, public_url: str) -> bytes:
+    def with_tags(self, script_url: str, nonce: str, ticket: str, public_url: str) -> bytes:
         """Returns the body with the tags, compressed as it was before."""
-        script = f'<script src="{html.escape(script_url)}"{_nonce_of(policy)}></script>'
+        attribute = f' nonce="{nonce}"' if nonce else ""
+        script = f'<script src="{html.escape(script_url)}"{attribute}></script>'
         meta = f'<meta name="tidewire" content="{ticket}" data-url="{html.escape(public_url)}">'
-        head = _ascii(script) + self.markup[self.start : self.end] + _ascii(meta)
-        body = self.markup[: self.start] + head + self.markup[self.end :]
+        before, after = self.markup[: self.offset], self.markup[self.offset :]
+        body = b"".join((before, _ascii(script), after, _ascii(meta)))
         return _compress(body) if self.is_gzip else body
 
 
 def find_page(body: bytes, encoding: str) -> Page | None:
-    """Returns the page in a body of HTML, or None if it has no head or cannot be read."""
+    """Returns the page in a body of HTML, or None if that is a fragment or cannot be read."""
     is_gzip = encoding == "gzip"
     if is_gzip:
         try:
@@ -46,22 +49,41 @@ def find_page(body: bytes, encoding: str) -> Page | None:
             return None
     if encoding not in ("", "identity", "gzip") or len(body) > MAX_PAGE_BYTES:
         return None
-    start = None
-    for tag in _TAG.finditer(body):
-        if tag["start"] and start is None:
-            start = tag.end()
-        elif tag["end"] and start is not None:
-            return Page(body, start, tag.start(), is_gzip)
-    return None
+    offset = _script_offset(body) if _BEGINNING.match(body) else 0
+    return Page(body, offset, is_gzip) if offset else None
 
 
-def _nonce_of(policy: str) -> str:
-    """Returns the attribute with which a Content-Security-Policy allows a script, or nothing."""
+def nonce_of(policy: str) -> str:
+    """Returns the nonce with which a Content-Security-Policy allows a script, or nothing."""
+    if not policy:
+        return ""
     for directive in ("script-src-elem", "script-src", "default-src"):
         found = re.search(rf"(?:^|[;,])\s*{directive}\s[^;,]*?'nonce-([\w+/=-]+)'", policy, re.I)
         if found:
-            return f' nonce="{found[1]}"'
+            return found[1]
     return ""
+
+
+def _script_offset(body: bytes) -> int:
+    """Returns the end of the first run of the tags !doctype, html and head, or 0 if there is none.
+
+    In `<br><!doctype html><html><title>`, that is after `<html>`, and `<br>` is a stray tag.
+    """
+    offset = 0
+    strays = 0
+    for tag in _TAG.finditer(body):
+        if tag["comment"]:
+            continue
+        name = (tag["name"] or b"").lower()
+        if name == b"head":
+            return tag.end()
+        if name in (b"!doctype", b"html"):
+            offset = tag.end()
+        elif offset or strays == MAX_STRAY_TAGS:
+            break
+        else:
+            strays += 1
+    return offset
 
 
 def _ascii(tag: str) -> bytes:

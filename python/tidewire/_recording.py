@@ -21,7 +21,10 @@ UNKNOWN_WRITE = '{"sql":"CALL"}'
 UNKNOWN_VALUE: dict[str, str] = {}
 
 _PLACEHOLDER = re.compile(r"%%|%(?:\(([^)]+)\))?[sbt]")
-_WRITE = re.compile(r"(?:\s|/\*[^*]*\*/)*(?:insert|update|delete|replace|merge|call)\b", re.I)
+_WRITE = re.compile(
+    r"(?:\s|--[^\n]*\n|/\*.*?\*/)*+(?:with\b.*\b)?(?:insert|update|delete|replace|merge|call)\b",
+    re.ASCII | re.DOTALL | re.IGNORECASE,
+)
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
@@ -32,7 +35,7 @@ class Recording:
         self.began = time.monotonic()
         self.statements: dict[str, None] = {}  # A dictionary keeps their order.
         self.mysql_database = ""
-        self.has_write = False  # Whether any statement is plainly a write.
+        self.writes: set[str] = set()  # The SQL of the statements that are plainly writes.
         self._bytes = 0
 
     def add(self, sql: object, params: Any, style: str) -> None:
@@ -41,28 +44,34 @@ class Recording:
         The style is "$" or "?" if the driver takes `%s` and `%(name)s`, and names the placeholder
         that replaces those. It is empty if the statement has the database's own placeholders.
         """
+        if not isinstance(sql, str):
+            return self.add_unknown(sql)
         try:
             text = _to_json(sql, params, style)
         except (LookupError, TypeError, ValueError):
-            text = UNKNOWN_STATEMENT  # If the statement is wrong, the driver says why.
-        if text not in self.statements:
-            self.has_write |= isinstance(sql, str) and bool(_WRITE.match(sql))
-            self._bytes += len(text) + len(",")
-            self.statements[text if self._bytes <= MAX_BYTES else UNKNOWN_STATEMENT] = None
+            return self.add_unknown(sql)  # If the statement is wrong, the driver says why.
+        if text in self.statements:
+            return
+        self._bytes += len(text) + len(",")
+        if self._bytes > MAX_BYTES:
+            return self.add_unknown(sql)
+        self.statements[text] = None
+        if _WRITE.match(sql):
+            self.writes.add(sql)
 
     def add_unknown(self, sql: object) -> None:
         """Adds a statement that Tidewire cannot follow, such as one of another database."""
-        is_write = isinstance(sql, str) and bool(_WRITE.match(sql))
-        self.has_write |= is_write
-        self.statements[UNKNOWN_WRITE if is_write else UNKNOWN_STATEMENT] = None
+        if isinstance(sql, str) and _WRITE.match(sql):
+            self.statements[UNKNOWN_WRITE] = None
+            self.writes.add("CALL")  # Tidewire never allows this, whatever it says of the real SQL.
+        else:
+            self.statements[UNKNOWN_STATEMENT] = None
 
 
 current: ContextVar[Recording | None] = ContextVar("tidewire", default=None)
 
 
-def _to_json(sql: object, params: Any, style: str) -> str:
-    if not isinstance(sql, str):
-        return UNKNOWN_STATEMENT
+def _to_json(sql: str, params: Any, style: str) -> str:
     if style and params is not None:
         convert = _convert_cached if len(sql) <= MAX_CACHED_SQL else _convert
         text, keys = convert(sql, style)

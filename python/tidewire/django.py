@@ -3,18 +3,23 @@
 import asyncio
 import re
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Any
 
 from asgiref.sync import iscoroutinefunction, markcoroutinefunction
 from django.conf import settings
+from django.core import mail
+from django.core.exceptions import MiddlewareNotUsed
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.urls import get_script_prefix
+from django.utils.regex_helper import normalize
 
-from ._client import Client
+from ._client import Route
 from ._django_database import watch_connections
 from ._django_session import drop_renewed_cookie, guard
-from ._exchange import SCRIPT_PATH, Exchange, Reply, prefixes_of, script_reply
+from ._exchange import SCRIPT, SCRIPT_HEADERS, SCRIPT_PATH, Adapter, Exchange, Reply
 from ._recording import current
+from ._settings import Settings
 
 __all__ = ["LiveMiddleware"]
 
@@ -22,8 +27,10 @@ __all__ = ["LiveMiddleware"]
 class LiveMiddleware:
     """Makes pages and JSON endpoints live. It belongs first in MIDDLEWARE.
 
-    The settings TIDEWIRE_URL, TIDEWIRE_KEY and TIDEWIRE_PUBLIC_URL default to the environment's
-    variables. The setting TIDEWIRE_SKIP lists prefixes of paths to leave alone.
+    The settings TIDEWIRE_URL, TIDEWIRE_KEY, TIDEWIRE_PUBLIC_URL and TIDEWIRE_ENABLED default to the
+    environment's variables. Unless it is enabled, the middleware is off in tests. TIDEWIRE_SKIP
+    lists prefixes of paths to leave alone, and TIDEWIRE_CACHED_PAGES lists prefixes of pages that
+    are live although shared caches may keep them.
     """
 
     sync_capable = True
@@ -31,12 +38,19 @@ class LiveMiddleware:
 
     def __init__(self, get_response: Callable[[HttpRequest], Any]) -> None:
         self._get_response = get_response
-        self._client = Client(
+        options = Settings(
             url=getattr(settings, "TIDEWIRE_URL", None),
             key=getattr(settings, "TIDEWIRE_KEY", None),
             public_url=getattr(settings, "TIDEWIRE_PUBLIC_URL", None),
+            enabled=getattr(settings, "TIDEWIRE_ENABLED", None),
+            skip=getattr(settings, "TIDEWIRE_SKIP", ()),
+            cached_pages=getattr(settings, "TIDEWIRE_CACHED_PAGES", ()),
         )
-        self._skip = prefixes_of(getattr(settings, "TIDEWIRE_SKIP", ()))
+        # Test runners create the outbox, before a test client or a live server loads middleware.
+        if not options.is_on(is_test=hasattr(mail, "outbox")):
+            raise MiddlewareNotUsed
+        self._adapter = Adapter(options, "TIDEWIRE_CACHED_PAGES")
+        self._skip = options.skip
         self._is_async = iscoroutinefunction(get_response)
         if self._is_async:
             markcoroutinefunction(self)
@@ -53,7 +67,7 @@ class LiveMiddleware:
 
     def _handle(self, request: HttpRequest) -> HttpResponseBase:
         if request.path_info == SCRIPT_PATH:
-            return self._script()
+            return HttpResponse(SCRIPT, headers=SCRIPT_HEADERS)
         exchange = self._begin(request)
         token = current.set(exchange.recording)
         try:
@@ -66,7 +80,7 @@ class LiveMiddleware:
 
     async def _handle_async(self, request: HttpRequest) -> HttpResponseBase:
         if request.path_info == SCRIPT_PATH:
-            return await asyncio.to_thread(self._script)
+            return HttpResponse(SCRIPT, headers=SCRIPT_HEADERS)
         exchange = self._begin(request)
         token = current.set(exchange.recording)
         try:
@@ -77,23 +91,26 @@ class LiveMiddleware:
             await asyncio.to_thread(_finish, exchange, request, response)
         return response
 
-    def _script(self) -> HttpResponse:
-        reply = script_reply(self._client)
-        return HttpResponse(reply.body, status=reply.status, headers=reply.headers)
-
     def _begin(self, request: HttpRequest) -> Exchange:
         meta = request.META
-        exchange = Exchange(self._client, meta.get("HTTP_TIDEWIRE_LIVE"), get_script_prefix())
-        accepted = (meta.get("HTTP_ACCEPT", ""), meta.get("HTTP_ACCEPT_ENCODING", ""))
-        for name, value in exchange.request_changes(*accepted).items():
-            key = "HTTP_" + name.upper().replace("-", "_")
+        root = get_script_prefix()
+        exchange = Exchange(
+            self._adapter, lambda name: meta.get(_key_of(name)), root, request.path_info
+        )
+        for name, value in exchange.request_changes().items():
             if value is None:
-                meta.pop(key, None)
+                meta.pop(_key_of(name), None)
             else:
-                meta[key] = value
+                meta[_key_of(name)] = value
+            vars(request).pop("headers", None)  # That property keeps a copy from its first use.
         if exchange.is_live:
             guard(request)
         return exchange
+
+
+def _key_of(header: str) -> str:
+    """Returns the key of a header in `request.META`."""
+    return "HTTP_" + header.upper().replace("-", "_")
 
 
 def _end(exchange: Exchange, request: HttpRequest, response: HttpResponseBase) -> bool:
@@ -114,9 +131,23 @@ def _finish(exchange: Exchange, request: HttpRequest, response: HttpResponse) ->
     response.content = reply.body
 
 
-def _route_of(request: HttpRequest) -> str:
-    """Returns a route such as /tasks/{pk}/, or the path if the route is a regular expression."""
-    route = request.resolver_match.route if request.resolver_match else None
-    if route is None or re.search(r"[\^$(]", route):
-        return str(request.path_info)
+def _route_of(request: HttpRequest) -> Route:
+    template = _template_of(request.resolver_match.route) if request.resolver_match else None
+    return Route(template or request.path_info, is_template=template is not None)
+
+
+@lru_cache(maxsize=1024)
+def _template_of(route: str) -> str | None:
+    """Returns a template such as /tasks/{pk}/, for `tasks/<int:pk>/` or `^tasks/(?P<pk>[^/]+)/$`.
+
+    A regular expression is read as `reverse` reads it. If that cannot be done, the result is None.
+    """
+    if re.search(r"[\^$(]", route):
+        try:
+            route, _ = normalize(route)[-1]  # The last form has all optional groups.
+        except (NotImplementedError, ValueError):
+            return None
+        if not route:
+            return None  # This is the result for a `|` outside of groups.
+        route = re.sub(r"%\((\w+)\)s", r"<\1>", route)
     return "/" + re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", route)
