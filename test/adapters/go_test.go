@@ -19,6 +19,9 @@ func goFixture(args ...string) fixture {
 			must(t, err)
 			return append([]string{string(path[:len(path)-1])}, args...)
 		},
+		testClient: func(testing.TB) []string {
+			return []string{"go", "test", "-C", "testdata/go", "-count=1", "-vet=off", "-v"}
+		},
 		onlyPostgres:  len(args) > 0,
 		sessionCookie: "session",
 		own: []check{
@@ -43,6 +46,7 @@ func pollsBesideAReadWithoutContext(t *testing.T, s *site) {
 	for path, isTimed := range map[string]bool{"/page/stray?v=1": true, "/page/job?v=1": false} {
 		equal(t, "the timer for "+path, len(s.gateway.registrationOf(t, s.get(t, path)).Timed) > 0, isTimed)
 	}
+	equal(t, "the times that the log names the read", s.logged(t, `statement="SELECT title FROM tasks`), 1)
 }
 
 func pausesBesideAWriteWithoutContext(t *testing.T, s *site) {

@@ -5,21 +5,28 @@ package adapters_test
 import (
 	"encoding/json"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-var node = fixture{
-	command: func(t testing.TB, _ string) []string {
-		program := testenv.Program(t, "node")
-		for _, path := range []string{"testdata/node/node_modules", "../../js/dist/endpoints/index.js"} {
-			if _, err := os.Stat(path); err != nil {
-				testenv.Missing(t, path+", which make adapter-deps provides,")
-			}
+func nodeCommand(t testing.TB, _ string) []string {
+	program := testenv.Program(t, "node")
+	for _, path := range []string{"testdata/node/node_modules", "../../js/dist/endpoints/index.js"} {
+		if _, err := os.Stat(path); err != nil {
+			testenv.Missing(t, path+", which make adapter-deps provides,")
 		}
-		return []string{program, "testdata/node/app.mjs"}
+	}
+	return []string{program, "testdata/node/app.mjs"}
+}
+
+var node = fixture{
+	command: nodeCommand,
+	testClient: func(t testing.TB) []string {
+		// Jest and Vitest set this variable.
+		return slices.Concat([]string{"env", "NODE_ENV=test"}, nodeCommand(t, ""), []string{"test"})
 	},
 	sessionCookie: "connect.sid",
 	savesForJSON:  true,

@@ -22,6 +22,8 @@ import (
 type database interface {
 	query(ctx context.Context, sql string, args ...any) []string
 	exec(ctx context.Context, sql string, args ...any)
+	// verbatim runs a statement that has no parameters, and keeps its question marks.
+	verbatim(ctx context.Context, sql string)
 	// prepared reads a team's titles in the driver's other way.
 	prepared(ctx context.Context, team int) []string
 }
@@ -82,6 +84,8 @@ func (db standard) exec(ctx context.Context, sql string, args ...any) {
 	must(0, tx.Commit())
 }
 
+func (db standard) verbatim(ctx context.Context, sql string) { must(db.ExecContext(ctx, sql)) }
+
 func (db standard) prepared(ctx context.Context, team int) []string {
 	return titlesOf(must(db.byTeam.QueryContext(ctx, team)))
 }
@@ -105,6 +109,8 @@ func (db native) query(ctx context.Context, sql string, args ...any) []string {
 func (db native) exec(ctx context.Context, sql string, args ...any) {
 	must(db.pool.Exec(ctx, numbered(sql), args...))
 }
+
+func (db native) verbatim(ctx context.Context, sql string) { must(db.pool.Exec(ctx, sql)) }
 
 func (db native) prepared(ctx context.Context, team int) []string {
 	var batch pgx.Batch

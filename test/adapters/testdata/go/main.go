@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"compress/gzip"
 	"context"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -26,7 +28,12 @@ var db database
 
 func main() {
 	db = open(os.Getenv("DATABASE_URL"), len(os.Args) > 1)
+	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), newHandler()))
+}
+
+func newHandler() http.Handler {
 	mux := http.NewServeMux()
+	mux.HandleFunc("GET /play/{name}", servePlay)
 	mux.HandleFunc("/tasks/{by}", serveTasks)
 	mux.HandleFunc("/many", serveMany)
 	mux.HandleFunc("/skipped/many", serveMany)
@@ -43,8 +50,8 @@ func main() {
 		}
 		mux.ServeHTTP(w, r)
 	})
-	handler := endpoints.Handler(withMember, endpoints.Options{Skip: []string{"/skipped"}})
-	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), handler))
+	opts := endpoints.Options{Skip: []string{"/skipped"}, CachedPages: []string{"/play/listed"}}
+	return http.StripPrefix(os.Getenv("FIXTURE_ROOT"), endpoints.Handler(withMember, opts))
 }
 
 func number(text string) int {
@@ -57,6 +64,26 @@ func read(r *http.Request) []string { return db.query(r.Context(), byTeam, numbe
 func writeJSON(w http.ResponseWriter, titles []string) {
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(append([]string{}, titles...))
+}
+
+func servePlay(w http.ResponseWriter, r *http.Request) {
+	var play struct {
+		Statements []string
+		Status     int
+		Headers    map[string]string
+		Body       []byte
+	}
+	file := filepath.Join(os.Getenv("FIXTURE_DIR"), r.PathValue("name")+".json")
+	must(0, json.Unmarshal(must(os.ReadFile(file)), &play))
+	for _, sql := range play.Statements {
+		db.verbatim(r.Context(), sql)
+	}
+	for name, value := range play.Headers {
+		w.Header().Set(name, value)
+	}
+	w.Header().Set("Played-Referer", cmp.Or(r.Referer(), "none"))
+	w.WriteHeader(play.Status)
+	_, _ = w.Write(play.Body)
 }
 
 func serveTasks(w http.ResponseWriter, r *http.Request) {
@@ -127,20 +154,11 @@ func servePage(w http.ResponseWriter, r *http.Request) {
 			defer zipped.Close()
 			out = zipped
 		}
-	case "nonce":
-		header.Set("Content-Security-Policy", "style-src 'nonce-c3R5bGU='; script-src 'nonce-c2NyaXB0'")
-	case "latin1":
-		header.Set("Content-Type", "text/html; charset=iso-8859-1")
-		body = strings.Replace(body, "é", "\xe9", 1)
 	case "etag":
 		header.Set("ETag", `"v1"`)
 		http.ServeContent(w, r, "page.html", time.Time{}, strings.NewReader(body))
 		return
-	case "attachment":
-		header.Set("Content-Disposition", "attachment")
-	case "fragment":
-		body = "<p>" + titles + "</p>"
-	case "count", "stray-write":
+	case "stray-write":
 		db.exec(ctx, "UPDATE tasks SET views = views + 1 WHERE team_id = ?", team)
 	case "seen":
 		db.exec(ctx, "UPDATE tasks SET seen_at = ? WHERE team_id = ?", time.Now(), team)
