@@ -14,16 +14,24 @@
 // # Failures
 //
 // Tidewire's failure never fails a request. Pages poll until it is back.
+//
+// # Tests
+//
+// Under go test, and without a key, [Handler] changes nothing. TIDEWIRE_ENABLED=1 turns it on in
+// tests, and TIDEWIRE_ENABLED=0 turns it off anywhere.
 package endpoints
 
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
 	"slices"
 	"strings"
+	"sync"
+	"testing"
 	"time"
 )
 
@@ -32,6 +40,7 @@ const (
 	ticketHeader = "Tidewire-Ticket"
 	// These values of the liveHeader come from a page's script, and from a fetch that may stream.
 	liveRefresh, liveStream = "page", "stream"
+	maxLoggedRoutes         = 100
 )
 
 // Options configures a [Handler]. The zero value is ready to use.
@@ -42,6 +51,11 @@ type Options struct {
 	Key string
 	// PublicURL is where browsers reach Tidewire. Empty means TIDEWIRE_PUBLIC_URL, or URL.
 	PublicURL string
+	// Root is the path at which browsers reach the application, such as "/app". Empty means the
+	// prefix that an enclosing [http.StripPrefix] has removed, if any.
+	Root string
+	// CachedPages has prefixes of the paths whose pages are live although shared caches may keep them.
+	CachedPages []string
 	// Skip has prefixes of the paths whose requests are left alone.
 	Skip []string
 	// Timeout is how long a response waits for its ticket. Zero means 250 ms.
@@ -50,20 +64,47 @@ type Options struct {
 	Logger *slog.Logger
 }
 
+func (o Options) warn(message string, attributes ...any) {
+	cmp.Or(o.Logger, slog.Default()).Warn("tidewire: "+message, attributes...)
+}
+
 type handler struct {
 	next   http.Handler
 	opts   Options
 	client *client
+
+	mu           sync.Mutex      // guards below
+	sharedRoutes map[string]bool // that have been logged
 }
 
 // Handler returns a handler that makes the responses of another live. It should enclose the whole
-// application, so that the session's statements count.
+// application, so that the session's statements count. It panics if TIDEWIRE_ENABLED is not valid.
 func Handler(next http.Handler, opts Options) http.Handler {
+	if !isEnabled() {
+		return next
+	}
 	opts.URL = strings.TrimSuffix(cmp.Or(opts.URL, os.Getenv("TIDEWIRE_URL"), "http://127.0.0.1:8080"), "/")
 	opts.Key = cmp.Or(opts.Key, os.Getenv("TIDEWIRE_KEY"))
 	opts.PublicURL = cmp.Or(opts.PublicURL, os.Getenv("TIDEWIRE_PUBLIC_URL"), opts.URL)
 	opts.Timeout = cmp.Or(opts.Timeout, 250*time.Millisecond)
-	return &handler{next: next, opts: opts, client: newClient(opts)}
+	if opts.Key == "" {
+		opts.warn("nothing is live without a key; set TIDEWIRE_KEY to one of the server's backend_keys")
+		return next
+	}
+	return &handler{next: next, opts: opts, client: newClient(opts), sharedRoutes: map[string]bool{}}
+}
+
+func isEnabled() bool {
+	switch value := os.Getenv("TIDEWIRE_ENABLED"); value {
+	case "":
+		return !testing.Testing()
+	case "1", "true":
+		return true
+	case "0", "false":
+		return false
+	default:
+		panic(fmt.Sprintf("tidewire: TIDEWIRE_ENABLED is %q; use 1, true, 0 or false", value))
+	}
 }
 
 // IsRefresh reports whether a page makes a request to stay current. Such a request should neither
@@ -74,24 +115,49 @@ func IsRefresh(r *http.Request) bool {
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	isSkipped := slices.ContainsFunc(h.opts.Skip, func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) })
 	switch {
-	case r.Method != http.MethodGet, isSkipped, r.Header.Get("Upgrade") != "":
+	case r.Method == http.MethodGet && isScript(r.URL.Path, h.opts.Root):
+		serveScript(w)
+	case r.Method != http.MethodGet, hasAnyPrefix(r.URL.Path, h.opts.Skip), r.Header.Get("Upgrade") != "":
 		h.next.ServeHTTP(w, r.WithContext(Untraced(r.Context())))
-	case r.URL.Path == scriptPath:
-		h.client.serveScript(w)
 	default:
 		rec := newRecording()
 		r = r.WithContext(context.WithValue(r.Context(), recordingKey{}, rec))
 		prepareForPage(r)
-		held := &response{ResponseWriter: w, handler: h, request: r, recording: rec, live: r.Header.Get(liveHeader)}
+		held := &response{
+			ResponseWriter: w, handler: h, request: r, recording: rec,
+			path: r.URL.Path, live: r.Header.Get(liveHeader),
+		}
 		defer rec.close()
 		h.next.ServeHTTP(held, r)
 		held.finish()
 	}
 }
 
-// prepareForPage makes a request ask for a whole page, in an encoding that can be read here.
+func hasAnyPrefix(path string, prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+}
+
+// leavesToCaches reports whether a page is left to shared caches, and logs its route the first time.
+func (h *handler) leavesToCaches(header http.Header, path, route string) bool {
+	if !isShared(header) || hasAnyPrefix(path, h.opts.CachedPages) {
+		return false
+	}
+	h.mu.Lock()
+	isNew := !h.sharedRoutes[route] && len(h.sharedRoutes) < maxLoggedRoutes
+	if isNew {
+		h.sharedRoutes[route] = true
+	}
+	h.mu.Unlock()
+	if isNew {
+		h.opts.warn("a page is not live, because shared caches may keep it; "+
+			"to make it live, list its path in Options.CachedPages", "route", route)
+	}
+	return true
+}
+
+// prepareForPage makes a request ask for an encoding that can be read here, and gives a refresh the
+// Referer of its page's first request.
 func prepareForPage(r *http.Request) {
 	if !strings.Contains(r.Header.Get("Accept"), "text/html") && r.Header.Get(liveHeader) != liveRefresh {
 		return
@@ -102,16 +168,24 @@ func prepareForPage(r *http.Request) {
 	} else {
 		r.Header.Del("Accept-Encoding")
 	}
-	if r.Header.Get(liveHeader) == liveRefresh {
-		r.Header.Del("If-None-Match")
-		r.Header.Del("If-Modified-Since")
+	if r.Header.Get(liveHeader) != liveRefresh {
+		return
+	}
+	if referer := r.Header.Get("Tidewire-Referer"); referer == "none" {
+		r.Header.Del("Referer")
+	} else if referer != "" {
+		r.Header.Set("Referer", referer)
 	}
 }
 
-// routeOf returns the pattern that a ServeMux has matched, or else the path.
-func routeOf(r *http.Request) string {
-	if start := strings.Index(r.Pattern, "/"); start >= 0 && strings.Contains(r.Pattern, "{") {
-		return r.Pattern[start:]
+// routeOf returns the pattern that a router has matched, or else the path. Behind a subtree such as
+// /api/, /api/{rest...} or /api/*, another router decides, so the path says more. A middleware that
+// copies the request hides the pattern.
+func routeOf(r *http.Request) (route string, isTemplate bool) {
+	start := strings.Index(r.Pattern, "/")
+	isSubtree := strings.HasSuffix(r.Pattern, "/") || strings.HasSuffix(r.Pattern, "...}") || strings.HasSuffix(r.Pattern, "*")
+	if start < 0 || isSubtree {
+		return r.URL.Path, false
 	}
-	return r.URL.Path
+	return strings.TrimSuffix(r.Pattern[start:], "{$}"), true
 }

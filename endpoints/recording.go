@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math"
 	"reflect"
-	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,17 +21,29 @@ const (
 	maxTextBytes      = 1000
 	// unknownStatement makes the server follow a request by its timer.
 	unknownStatement = `{"sql":""}`
+	// unknownWrite stands for a write that cannot be sent. It also pauses a page.
+	unknownWrite = `{"sql":"CALL"}`
 )
-
-// write matches the statements that a page must not repeat unless Tidewire has allowed that.
-var write = regexp.MustCompile(`(?is)^(\s|/\*.*?\*/|--[^\n]*)*(insert|update|delete|replace|merge|call)\b`)
 
 // anyValue is a parameter that the server matches with every value.
 var anyValue = struct{}{}
 
 // strays counts the statements of the process that have had no request's context. Any of them may
 // belong to any request that is running.
-var strays struct{ reads, writes atomic.Uint64 }
+var strays struct{ reads, writes strayCounter }
+
+type strayCounter struct {
+	atomic.Uint64
+	text atomic.Pointer[string] // of the last statement; set before the count rises
+}
+
+func (s *strayCounter) count(sql string) {
+	s.text.Store(&sql)
+	s.Add(1)
+}
+
+// last returns the beginning of the last statement, of which there must be one.
+func (s *strayCounter) last() string { return fmt.Sprintf("%.300s", *s.text.Load()) }
 
 type recordingKey struct{}
 
@@ -43,14 +54,16 @@ func Untraced(ctx context.Context) context.Context {
 
 // Record adds a statement to the request of a context. It is for drivers that bypass database/sql.
 // The text has $1 for a parameter on PostgreSQL, and ? elsewhere.
-func Record(ctx context.Context, sql string, args ...any) { record(ctx, &strays.reads, sql, args) }
+func Record(ctx context.Context, sql string, args ...any) {
+	record(ctx, &strays.reads, "", sql, args)
+}
 
-func record(ctx context.Context, stray *atomic.Uint64, sql string, args []any) {
+func record(ctx context.Context, stray *strayCounter, database, sql string, args []any) {
 	rec, isKnown := ctx.Value(recordingKey{}).(*recording)
 	if !isKnown {
-		stray.Add(1)
+		stray.count(sql)
 	} else if rec != nil {
-		rec.add(sql, args)
+		rec.add(database, sql, args)
 	}
 }
 
@@ -64,6 +77,7 @@ type recording struct {
 	bytes        int
 	hasStatement bool
 	texts        []string // of the statements
+	databases    []string // their names on MySQL, percent-encoded
 }
 
 // recorded is what a request has run.
@@ -71,12 +85,11 @@ type recorded struct {
 	began        time.Time
 	statements   []string
 	texts        []string
+	databases    []string
 	hasStrayRead bool
 	// mayHaveWritten means that the request passes no context at all, and overlapped a stray write.
 	mayHaveWritten bool
 }
-
-func (r recorded) hasWrite() bool { return slices.ContainsFunc(r.texts, write.MatchString) }
 
 func newRecording() *recording {
 	return &recording{
@@ -85,7 +98,7 @@ func newRecording() *recording {
 	}
 }
 
-func (r *recording) add(sql string, args []any) {
+func (r *recording) add(database, sql string, args []any) {
 	params := make([]any, len(args))
 	for i, arg := range args {
 		params[i] = paramOf(arg)
@@ -94,14 +107,23 @@ func (r *recording) add(sql string, args []any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hasStatement = true
+	if r.statements == nil {
+		return
+	}
+	if database != "" && !slices.Contains(r.databases, database) {
+		r.databases = append(r.databases, database)
+	}
 	switch {
-	case r.statements == nil, r.statements[string(encoded)]:
-	case err != nil, r.bytes+len(encoded) > maxStatementBytes:
-		r.statements[unknownStatement] = true
-	default:
+	case r.statements[string(encoded)]:
+	case err == nil && r.bytes+len(encoded) <= maxStatementBytes:
 		r.statements[string(encoded)] = true
 		r.texts = append(r.texts, sql)
 		r.bytes += len(encoded) + len(",")
+	case !write.MatchString(sql):
+		r.statements[unknownStatement] = true
+	case !r.statements[unknownWrite]:
+		r.statements[unknownWrite] = true
+		r.texts = append(r.texts, "CALL")
 	}
 }
 
@@ -119,6 +141,7 @@ func (r *recording) close() recorded {
 	run := recorded{
 		began: r.began, statements: slices.Collect(maps.Keys(r.statements)),
 		texts:          r.texts,
+		databases:      r.databases,
 		hasStrayRead:   strays.reads.Load() != r.strayReads,
 		mayHaveWritten: !r.hasStatement && strays.writes.Load() != r.strayWrites,
 	}

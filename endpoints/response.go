@@ -3,6 +3,7 @@ package endpoints
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"net/http"
 	"strconv"
 	"strings"
@@ -34,6 +35,7 @@ type response struct {
 	handler   *handler
 	request   *http.Request
 	recording *recording
+	path      string // the request's, before any handler could change it
 	live      string // the request's liveHeader
 
 	phase  phase
@@ -90,13 +92,24 @@ func (w *response) Flush() {
 	}
 }
 
+// CloseNotify is for frameworks that assume this deprecated method, such as Gin before 1.13.
+func (w *response) CloseNotify() <-chan bool {
+	closed := make(chan bool, 1)
+	context.AfterFunc(w.request.Context(), func() { closed <- true })
+	return closed
+}
+
 // isAccepted is false for a rejected request, whose ticket would show when a forbidden row changes.
-func (w *response) isAccepted() bool { return w.status/100 == 2 || w.status == http.StatusNotModified }
+// A batch with status 207 has a rejected part.
+func (w *response) isAccepted() bool {
+	return w.status/100 == 2 && w.status != http.StatusMultiStatus || w.status == http.StatusNotModified
+}
 
 func (w *response) mayGetTicket() bool {
 	named := w.Header().Get("Content-Type")
+	isAttachment := strings.HasPrefix(strings.ToLower(w.Header().Get("Content-Disposition")), "attachment")
 	switch {
-	case !w.isAccepted(), strings.HasPrefix(named, "text/event-stream"):
+	case !w.isAccepted(), isAttachment, strings.HasPrefix(named, "text/event-stream"):
 		return false
 	case w.live != "":
 		return true
@@ -109,8 +122,7 @@ func (w *response) mayBePage() bool {
 	if contentType == "" {
 		contentType = http.DetectContentType(w.body.Bytes())
 	}
-	isAttachment := strings.HasPrefix(strings.ToLower(w.Header().Get("Content-Disposition")), "attachment")
-	return w.status == http.StatusOK && strings.HasPrefix(strings.ToLower(contentType), "text/html") && !isAttachment
+	return w.status == http.StatusOK && strings.HasPrefix(strings.ToLower(contentType), "text/html")
 }
 
 // pass sends what is held without a ticket, and holds nothing further.
@@ -142,15 +154,21 @@ func (w *response) finish() {
 	if w.recording.hasSeen() && w.mayBePage() {
 		p = readPage(w.body.Bytes(), w.Header())
 	}
+	route, isTemplate := routeOf(w.request)
+	if p != nil && w.live == "" && w.handler.leavesToCaches(w.Header(), w.path, route) {
+		w.sendUnmarked()
+		return
+	}
 	if w.recording.hasSeen() && (p != nil || w.live != "") {
-		run := w.recording.close()
-		ticket := w.handler.client.ticket(run, routeOf(w.request), p != nil)
-		if ticket == noTicket && w.live == "" && run.hasWrite() { // Nobody has judged that write.
-			ticket = pausedTicket
+		from := origin{route: route, isTemplate: isTemplate, isPage: p != nil}
+		ticket := w.handler.client.ticket(w.recording.close(), from, w.live == liveRefresh)
+		// No script can read the header of a navigation, and it could overflow a proxy's buffer.
+		if p == nil || w.request.Header.Get("Sec-Fetch-Mode") != "navigate" {
+			w.Header().Set(ticketHeader, ticket)
 		}
-		w.Header().Set(ticketHeader, ticket)
 		if p != nil {
-			w.replaceBody(p.withTicket(ticket, w.handler.opts.PublicURL))
+			root := cmp.Or(w.handler.opts.Root, strippedPrefix(w.request.RequestURI, w.path))
+			w.replaceBody(p.withTicket(ticket, root, w.handler.opts.PublicURL))
 		}
 	}
 	w.send()
@@ -177,12 +195,38 @@ func (w *response) send() {
 	case w.recording.hasSeen():
 		w.Header().Add("Vary", liveHeader)
 	}
+	w.sendUnmarked()
+}
+
+func (w *response) sendUnmarked() {
 	w.recording.close()
 	w.phase = passing
 	w.ResponseWriter.WriteHeader(w.status)
 	if w.body.Len() > 0 {
 		_, _ = w.body.WriteTo(w.ResponseWriter) // The handler's next write reports a failure.
 	}
+}
+
+// isShared reports whether a shared cache may answer with a response without asking the application.
+func isShared(header http.Header) bool {
+	isPublic, age, sharedAge := false, "", ""
+	for directive := range strings.SplitSeq(strings.ToLower(strings.Join(header.Values("Cache-Control"), ",")), ",") {
+		switch name, value, _ := strings.Cut(strings.TrimSpace(directive), "="); name {
+		case "private", "no-cache", "no-store":
+			return false
+		case "public":
+			isPublic = true
+		case "max-age":
+			age = value
+		case "s-maxage":
+			sharedAge = value
+		}
+	}
+	if sharedAge == "" && !isPublic {
+		return false
+	}
+	seconds, _ := strconv.Atoi(strings.Trim(cmp.Or(sharedAge, age), `"`)) // What is no number counts as 0.
+	return seconds > 0
 }
 
 // forbidCaching keeps caches from answering a refetch with old rows. A CDN prefers its own headers.

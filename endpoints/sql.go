@@ -6,7 +6,8 @@ import (
 	"database/sql/driver"
 	"errors"
 	"io"
-	"sync/atomic"
+	"net/url"
+	"strings"
 )
 
 // Open is [sql.Open] for a database whose statements are recorded. Open only the database that
@@ -23,12 +24,23 @@ func Open(driverName, dataSourceName string) (*sql.DB, error) {
 			return nil, err
 		}
 	}
-	return sql.OpenDB(Connector(inner)), nil
+	return sql.OpenDB(connector{inner, databaseOf(driverName, dataSourceName)}), nil
+}
+
+// databaseOf returns the percent-encoded database of a source of MySQL, such as user@/shop?tls=true.
+// Another database of that server may have tables of the same names.
+func databaseOf(driverName, source string) string {
+	if driverName != "mysql" {
+		return ""
+	}
+	escaped, _, _ := strings.Cut(source[strings.LastIndex(source, "/")+1:], "?")
+	name, _ := url.PathUnescape(escaped) // The driver rejects a name that is not valid.
+	return url.PathEscape(name)
 }
 
 // Connector returns a connector for [sql.OpenDB] that records the statements of another. In
 // [sql.Conn.Raw], its connections have a method Unwrap() driver.Conn, which returns the driver's.
-func Connector(inner driver.Connector) driver.Connector { return connector{inner} }
+func Connector(inner driver.Connector) driver.Connector { return connector{Connector: inner} }
 
 type sourceConnector struct {
 	driver driver.Driver
@@ -40,7 +52,10 @@ func (c sourceConnector) Connect(context.Context) (driver.Conn, error) {
 	return c.driver.Open(c.source)
 }
 
-type connector struct{ driver.Connector }
+type connector struct {
+	driver.Connector
+	database string // see databaseOf
+}
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	inner, err := c.Connector.Connect(ctx)
@@ -51,7 +66,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if !ok {
 		return nil, errors.Join(errors.New("tidewire: the database driver does not take contexts"), inner.Close())
 	}
-	return &conn{contextConn: full}, nil
+	return &conn{contextConn: full, database: c.database}, nil
 }
 
 func (c connector) Close() error {
@@ -78,13 +93,14 @@ type (
 // conn has every optional method. Where the driver lacks one, it does what database/sql would.
 type conn struct {
 	contextConn
+	database string
 	// txContext is that of the open transaction, whose statements often get none of their own.
 	txContext context.Context
 }
 
 func (c *conn) Unwrap() driver.Conn { return c.contextConn }
 
-func (c *conn) record(ctx context.Context, stray *atomic.Uint64, query string, named []driver.NamedValue) {
+func (c *conn) record(ctx context.Context, stray *strayCounter, query string, named []driver.NamedValue) {
 	if ctx.Value(recordingKey{}) == nil && c.txContext != nil {
 		ctx = c.txContext
 	}
@@ -95,7 +111,7 @@ func (c *conn) record(ctx context.Context, stray *atomic.Uint64, query string, n
 			args[i] = anyValue
 		}
 	}
-	record(ctx, stray, query, args)
+	record(ctx, stray, c.database, query, args)
 }
 
 func (c *conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
