@@ -5,27 +5,34 @@ package adapters_test
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tidewire/tidewire/internal/testenv"
 )
 
-// hasLaravel is PHP that fails without Debian's Laravel or the driver for PostgreSQL.
-const hasLaravel = `require 'Illuminate/autoload.php'; exit(extension_loaded('pdo_pgsql') ? 0 : 1);`
+// hasLaravel is PHP that fails without Debian's Laravel or the drivers for PostgreSQL and SQLite.
+const hasLaravel = `require 'Illuminate/autoload.php'; exit(extension_loaded('pdo_pgsql') && extension_loaded('pdo_sqlite') ? 0 : 1);`
 
 var laravel = fixture{
 	command: func(t testing.TB, port string) []string {
 		php := testenv.Program(t, "php")
 		if exec.Command(php, "-r", hasLaravel).Run() != nil {
-			testenv.Missing(t, "php-laravel-framework or php-pgsql")
+			testenv.Missing(t, "php-laravel-framework, php-pgsql or php-sqlite3")
 		}
 		return []string{
 			"env", "PHP_CLI_SERVER_WORKERS=4",
 			php, "-d", "opcache.enable_cli=1", "-d", "output_buffering=0", "-S", "127.0.0.1:" + port, "testdata/laravel/index.php",
 		}
 	},
+	testClient: func(t testing.TB) []string {
+		return []string{testenv.Program(t, "php"), "testdata/laravel/test_client.php"}
+	},
+	hasWorkers: true,
 	schema: `CREATE TABLE sessions (id varchar(100) PRIMARY KEY, user_id integer, ip_address varchar(45),
 		user_agent text, payload text NOT NULL, last_activity integer NOT NULL)`,
 	countsStartUp: true,
@@ -38,14 +45,15 @@ var laravel = fixture{
 		{"owned", leavesLivewireAndInertiaAlone},
 		{"view", keepsAViewOnItsPage},
 		{"partial", givesAPartialReloadNoTicket},
+		{"livewire", sendsNoTemplateForLivewire},
+		{"long tags", readsLongTags},
+		{"root", keepsLaravelsScriptOnItsOrigin},
+		{"off", keepsTheHelpersWhenOff},
+		{"notes", writesNoNoteTwice},
 	},
 }
 
-func TestLaravel(t *testing.T) {
-	testenv.Rare(t)
-	conform(t, laravel)
-}
-
+func TestLaravel(t *testing.T)      { conform(t, laravel) }
 func BenchmarkLaravel(b *testing.B) { measure(b, laravel) }
 
 // view is the header of a refresh by the helpers of tidewire/laravel.
@@ -54,7 +62,7 @@ const view = "Tidewire-Live: view"
 func hasNoPagesByDefault(t *testing.T, s *site) {
 	const defaults = "X-Defaults: 1"
 	equal(t, "body", s.get(t, "/page/plain?v=1", defaults).body, pageOf("a1"))
-	equal(t, "the script's status", s.once(t, "/_tidewire.js", defaults).StatusCode, http.StatusNotFound)
+	equal(t, "the script's status", s.once(t, scriptPath, defaults).StatusCode, http.StatusNotFound)
 }
 
 func variesOnlyAfterAStatement(t *testing.T, s *site) {
@@ -94,4 +102,55 @@ func givesAPartialReloadNoTicket(t *testing.T, s *site) {
 	equal(t, "body", s.get(t, "/inertia/props?v=1", partial).body, `{"tasks":["a1"],"tidewire":"stream"}`)
 	got := s.get(t, "/inertia/props?v=1", partial, view)
 	equal(t, "a refresh has its ticket", strings.Contains(got.body, s.gateway.registrationOf(t, got).Ticket), true)
+}
+
+// The names of Livewire's components come from the client.
+func sendsNoTemplateForLivewire(t *testing.T, s *site) {
+	var got response
+	testenv.Eventually(t, "a ticket", func() bool {
+		var err error
+		got, err = s.try(http.MethodPost, "/livewire/update?v=1")
+		must(t, err)
+		return !strings.Contains(got.body, `"none"`)
+	})
+	got.Header.Set("Tidewire-Ticket", strings.TrimSuffix(strings.TrimPrefix(got.body, `[["a1"],"`), `"]`))
+	equal(t, "Tidewire-Template", s.gateway.registrationOf(t, got).header.Get("Tidewire-Template"), "")
+}
+
+func keepsLaravelsScriptOnItsOrigin(t *testing.T, s *site) {
+	got := s.once(t, "/page/plain?v=1", `X-Forwarded-Prefix: //\a"b`)
+	hasTagsAt(t, got, markedPageOf("a1"), "/%5Ca%22b")
+}
+
+func keepsTheHelpersWhenOff(t *testing.T, s *site) {
+	for _, variable := range []string{"TIDEWIRE_KEY=", "TIDEWIRE_ENABLED=false"} {
+		off := s.another(t, variable)
+		equal(t, "the props with "+variable, off.once(t, "/inertia/props?v=1").body, `{"tasks":["a1"],"tidewire":"none"}`)
+		equal(t, "a helper's redirect", off.once(t, "/status?v=302", view).StatusCode, http.StatusConflict)
+		equal(t, "another redirect", off.once(t, "/status?v=302", refresh).StatusCode, http.StatusFound)
+
+		// The helpers poll, and so must still leave the session alone.
+		jar := cookieJar{}
+		jar.visit(t, off, "/login")
+		renews := func(header string) bool {
+			return jar.visit(t, off, "/page/flash?v=1", header).setsCookie(s.sessionCookie)
+		}
+		equal(t, "a helper renews the cookie", renews(view), false)
+		equal(t, "another request renews the cookie", renews(refresh), true)
+	}
+}
+
+func writesNoNoteTwice(t *testing.T, s *site) {
+	const path = "/page/seen?v=10"
+	s.get(t, path)
+	notes, err := filepath.Glob(filepath.Join(s.dir, "storage/framework/cache/tidewire/writes-*"))
+	if err != nil || len(notes) != 1 {
+		t.Fatalf("the notes of writes = %v, %v, want one", notes, err)
+	}
+	past := time.Unix(1e9, 0)
+	must(t, os.Chtimes(notes[0], past, past))
+	s.get(t, path)
+	note, err := os.Stat(notes[0])
+	must(t, err)
+	equal(t, "the note is unchanged", note.ModTime().Equal(past), true)
 }

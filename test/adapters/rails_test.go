@@ -17,9 +17,16 @@ var rails = fixture{
 		puma := testenv.Program(t, "puma")
 		return []string{puma, "-e", "production", "-t", "5", "-b", "tcp://127.0.0.1:" + port, "testdata/rails/config.ru"}
 	},
+	testClient: func(t testing.TB) []string {
+		return []string{testenv.Program(t, "ruby"), "testdata/rails/test_client.rb"}
+	},
+	hasWorkers:    true,
 	schema:        "CREATE TABLE visits (id integer PRIMARY KEY)",
 	sessionCookie: "_session",
 	own: []check{
+		{"routes", namesRailsRoutes},
+		{"long tags", readsLongTags},
+		{"root", keepsRailsScriptOnItsOrigin},
 		{"noise", leavesOutRailsOwnStatements},
 		{"databases", timesOtherDatabases},
 		{"job", pausesAPageThatEnqueues},
@@ -32,12 +39,41 @@ var rails = fixture{
 	},
 }
 
-func TestRails(t *testing.T) {
-	testenv.Rare(t)
-	conform(t, rails)
+func TestRails(t *testing.T)      { conform(t, rails) }
+func BenchmarkRails(b *testing.B) { measure(b, rails) }
+
+// A mounted Rack application has routes that Rails does not know, so it is named by its path.
+func namesRailsRoutes(t *testing.T, s *site) {
+	for _, c := range []struct{ path, route, template string }{
+		{"/rails/teams/1/tasks.json", "/rails/teams/:v/tasks", "1"},
+		{"/rails/second/secret", "/rails/second/*rest", "1"},
+		{"/rails/shops/secret/teams/1", "/teams/:v", "1"},
+		{"/rails/rack/tasks", "/rails/rack/tasks", ""},
+	} {
+		sent := s.gateway.registrationOf(t, s.get(t, c.path, live)).header
+		route, err := url.PathUnescape(sent.Get("Tidewire-Route"))
+		must(t, err)
+		equal(t, "the route of "+c.path, route, c.route)
+		equal(t, "Tidewire-Template of "+c.path, sent.Get("Tidewire-Template"), c.template)
+	}
 }
 
-func BenchmarkRails(b *testing.B) { measure(b, rails) }
+// The regular expressions of Ruby and PHP have limits that these bodies could reach.
+func readsLongTags(t *testing.T, s *site) {
+	long := strings.Repeat("-x =", 1<<20)
+	for _, body := range []string{
+		"<!doctype html><!-- " + long + " --><html><head>" + scriptMark,
+		"<html " + long + "><head>" + scriptMark,
+		"<!doctype html>" + scriptMark + "<p " + long,
+	} {
+		hasTagsAt(t, s.judged(t, "long", play{Body: body}), body, "")
+	}
+}
+
+func keepsRailsScriptOnItsOrigin(t *testing.T, s *site) {
+	got := s.another(t, `RAILS_RELATIVE_URL_ROOT=//\a"b`).once(t, "/page/plain?v=1")
+	hasTagsAt(t, got, markedPageOf("a1"), "/%5Ca%22b")
+}
 
 // The route reads the catalog, uses the query cache, and writes to Solid Cache and a session store.
 func leavesOutRailsOwnStatements(t *testing.T, s *site) {

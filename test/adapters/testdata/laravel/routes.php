@@ -17,6 +17,16 @@ $many = function () {
     return [];
 };
 
+Route::get('/play/{name}', function (Request $request, string $name) {
+    $play = json_decode(file_get_contents(base_path("$name.json")), true);
+    foreach ($play['statements'] as $sql) {
+        DB::statement($sql);
+    }
+    $headers = $play['headers'] + ['Played-Referer' => $request->header('Referer', 'none')];
+
+    return response(base64_decode($play['body']), $play['status'], $headers);
+});
+
 Route::get('/tasks/team', fn () => $json($read()));
 Route::get('/tasks/token', fn () => $json(DB::table('tasks')->where('token', request('v'))->pluck('title')));
 Route::get('/tasks/list', fn () => $json(DB::table('tasks')->whereIn('team_id', explode(',', request('v')))->pluck('title')));
@@ -55,14 +65,7 @@ Route::get('/page/gzip', function (Request $request) use ($page, $html, $read) {
 
     return $acceptsGzip ? response(gzencode($html($read())))->header('Content-Encoding', 'gzip') : $page();
 });
-Route::get('/page/nonce', fn () => $page()->header('Content-Security-Policy', "style-src 'nonce-c3R5bGU='; script-src 'nonce-c2NyaXB0'"));
-Route::get('/page/latin1', function () use ($html, $read) {
-    return response(mb_convert_encoding($html($read()), 'ISO-8859-1'))->header('Content-Type', 'text/html; charset=ISO-8859-1');
-});
 Route::get('/page/etag', fn (Request $request) => tap($page()->setEtag('v1'))->isNotModified($request));
-Route::get('/page/attachment', fn () => $page()->header('Content-Disposition', 'attachment'));
-Route::get('/page/fragment', fn () => '<p>'.implode(',', $read()).'</p>');
-Route::get('/page/count', fn () => tap($page(), fn () => $team()->increment('views')));
 Route::get('/page/seen', fn () => tap($page(), fn () => $team()->update(['seen_at' => now()])));
 
 Route::middleware(StartSession::class)->group(function () use ($html, $read) {
@@ -88,3 +91,4 @@ Route::get('/page/with/{name}', function (string $name) use ($html, $read, $mark
 });
 Route::get('/inertia/props', fn () => ['tasks' => $read(), 'tidewire' => Tidewire\Tidewire::ticket()]);
 Route::get('/inertia/status', fn () => response('', (int) request('v'), ['X-Inertia' => 'true', 'X-Inertia-Location' => '/']));
+Route::post('/livewire/update', fn () => [$read(), Tidewire\Tidewire::ticket()])->name('livewire.update');

@@ -21,6 +21,6 @@ return [
         'cookie' => 'laravel_session', 'path' => '/', 'domain' => null, 'secure' => false,
     ],
     // One check sends this header, to see the package with its default settings.
-    'tidewire' => isset($_SERVER['HTTP_X_DEFAULTS']) ? [] : ['pages' => true, 'skip' => ['/skipped']],
+    'tidewire' => isset($_SERVER['HTTP_X_DEFAULTS']) ? [] : ['pages' => true, 'skip' => ['/skipped'], 'cached_pages' => ['/play/listed']],
     'view' => ['paths' => [], 'compiled' => getenv('FIXTURE_DIR')],
 ];

@@ -17,6 +17,17 @@ class ApplicationController < ActionController::Base
   def show(html = page) = render(body: html, content_type: 'text/html')
 end
 
+# Play is no controller, because that would rewrite Cache-Control.
+module Play
+  def self.call(env)
+    request = ActionDispatch::Request.new(env)
+    play = JSON.parse(Rails.root.join("#{request.params[:name]}.json").read)
+    play['statements'].each { |sql| Task.connection.execute(sql) }
+    headers = play['headers'].merge('Played-Referer' => request.referer || 'none')
+    Rack::Response.new([play['body'].unpack1('m')], play['status'], headers).finish
+  end
+end
+
 # TasksController has the routes for JSON.
 class TasksController < ApplicationController
   def team
@@ -68,22 +79,9 @@ class PagesController < ApplicationController
   end
 
   def gzip = show
-  def latin1 = render(body: page.encode('ISO-8859-1'), content_type: 'text/html; charset=iso-8859-1')
-  def attachment = send_data(page, type: 'text/html')
-  def fragment = show("<p>#{titles.join(',')}</p>")
-
-  def nonce
-    headers['Content-Security-Policy'] = "style-src 'nonce-c3R5bGU='; script-src 'nonce-c2NyaXB0'"
-    show
-  end
 
   def etag
     headers['ETag'] = '"v1"'
-    show
-  end
-
-  def count
-    tasks.update_all('views = views + 1')
     show
   end
 
