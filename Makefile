@@ -107,6 +107,7 @@ deps: lint-deps test-deps race-deps server-deps browser-deps orm-deps adapter-de
 orm-deps: test/integration/writes/testdata/orms/node_modules/.installed
 # The fixtures of test/adapters. Those of Python install their own packages from conda-forge.
 adapter-deps: test/adapters/testdata/node/node_modules/.installed js-bundle
+	scripts/install-deps puma ruby-rails ruby-pg ruby-sqlite3 php-cli php-laravel-framework php-pgsql php-sqlite3
 lint-deps: $(ALL_MODULES)
 	scripts/install-deps perl rubocop
 test-deps: $(JS_MODULES)
@@ -182,8 +183,9 @@ web: $(JS_MODULES)
 docs:
 	cd site && $(NPM) ci --no-audit --no-fund && $(NPM) run --silent build
 
+WEB_FILES = internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist internal/node/pagescript/dist '*/page.min.js'
 fresh: web
-	@if [ -n "$$(git status --porcelain -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist internal/node/pagescript/dist)" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- internal/cli/demo/dist internal/server/console/dist internal/server/adminui/dist internal/node/pagescript/dist; exit 1; fi
+	@if [ -n "$$(git status --porcelain -- $(WEB_FILES))" ]; then echo "the web files are stale: run make web and commit"; git --no-pager diff --stat -- $(WEB_FILES); exit 1; fi
 
 python-lint:
 	scripts/lint-python
@@ -240,8 +242,8 @@ matrix:
 	@scripts/stage $@ deps go-matrix
 
 long-deps: deps
-	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2 php-mysql php-pgsql
-	scripts/install-deps git puma ruby-bundler ruby-rails ruby-pg ruby-mysql2 ruby-sqlite3
+	scripts/install-deps firefox-esr ruby python3-django python3-psycopg2 php-mysql
+	scripts/install-deps git ruby-bundler ruby-mysql2
 backend-deps:
 	scripts/install-deps bundler puma ruby-rails ruby-pg composer php-laravel-framework php-pgsql
 

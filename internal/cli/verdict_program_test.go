@@ -129,11 +129,11 @@ func TestFileAndProgramRefuseTheSameMistakesWithABlockListToo(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
 			base := "addr: 127.0.0.1:0\n" + newWriteBed(t, "sqlite", slipSchema("sqlite")).config
-			for _, test := range []string{"", " AND id NOT IN (SELECT author FROM blocks WHERE user_id = $actor.id)", " AND id <> $actor.id"} {
+			refuses := func(t *testing.T, test string) {
 				text := withAppended(base, m.declarations(), test)
 				wantConfigError(t, refusalOf(t, "serve", "-c", writeConfig(t, text)), m.says...)
 				if m.onlyInFiles {
-					continue
+					return
 				}
 				err := runProgram(t, text)
 				if err == nil {
@@ -141,6 +141,12 @@ func TestFileAndProgramRefuseTheSameMistakesWithABlockListToo(t *testing.T) {
 				}
 				wantInText(t, err.Error(), m.says...)
 			}
+			refuses(t, "")
+			t.Run("with a block list", func(t *testing.T) {
+				testenv.Rare(t)
+				refuses(t, " AND id NOT IN (SELECT author FROM blocks WHERE user_id = $actor.id)")
+				refuses(t, " AND id <> $actor.id")
+			})
 		})
 	}
 }

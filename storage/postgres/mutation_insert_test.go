@@ -159,6 +159,10 @@ func TestInsertsAndUpsertsTakeTwoRoundTripsAndEqualStepwiseOnes(t *testing.T) {
 	for name, test := range noteSetups {
 		for kind, def := range noteWrites {
 			t.Run(name+"/"+kind, func(t *testing.T) {
+				// CI tries each kind of write with one setup, and each setup with an upsert.
+				if kind != "upsert" && name != "membership" {
+					testenv.Rare(t)
+				}
 				t.Parallel()
 				batched, stepwise := newNotes(t, test.noteSetup, def), newNotes(t, test.noteSetup, def)
 				stepwise.mutation.Store = stepwise.store
