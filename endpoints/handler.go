@@ -54,7 +54,7 @@ type Options struct {
 	// Root is the path at which browsers reach the application, such as "/app". Empty means the
 	// prefix that an enclosing [http.StripPrefix] has removed, if any.
 	Root string
-	// CachedPages has prefixes of the paths whose pages are live although shared caches may keep them.
+	// CachedPages has prefixes of the paths whose pages are live even if shared caches keep them.
 	CachedPages []string
 	// Skip has prefixes of the paths whose requests are left alone.
 	Skip []string
@@ -138,7 +138,7 @@ func hasAnyPrefix(path string, prefixes []string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
 }
 
-// leavesToCaches reports whether a page is left to shared caches, and logs its route the first time.
+// leavesToCaches reports whether a page is left to shared caches, and logs its route once.
 func (h *handler) leavesToCaches(header http.Header, path, route string) bool {
 	if !isShared(header) || hasAnyPrefix(path, h.opts.CachedPages) {
 		return false

@@ -207,7 +207,7 @@ func (w *response) sendUnmarked() {
 	}
 }
 
-// isShared reports whether a shared cache may answer with a response without asking the application.
+// isShared reports whether a shared cache may repeat a response without asking the application.
 func isShared(header http.Header) bool {
 	isPublic, age, sharedAge := false, "", ""
 	for directive := range strings.SplitSeq(strings.ToLower(strings.Join(header.Values("Cache-Control"), ",")), ",") {

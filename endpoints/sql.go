@@ -27,7 +27,7 @@ func Open(driverName, dataSourceName string) (*sql.DB, error) {
 	return sql.OpenDB(connector{inner, databaseOf(driverName, dataSourceName)}), nil
 }
 
-// databaseOf returns the percent-encoded database of a source of MySQL, such as user@/shop?tls=true.
+// databaseOf returns the percent-encoded database of a MySQL source, such as user@/shop?tls=true.
 // Another database of that server may have tables of the same names.
 func databaseOf(driverName, source string) string {
 	if driverName != "mysql" {

@@ -24,7 +24,7 @@ interface Origin extends Route {
   readonly isPage?: boolean
 }
 
-/** Records requests, and exchanges their statements for tickets. Without a key, those are `none`. */
+/** Records requests, and exchanges their statements for tickets, which are `none` without a key. */
 export class Registrar {
   readonly #context: Context
   readonly #server: Endpoint & { readonly timeoutMs: number }

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type RequestListener, type ServerRe
 import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type LiveEndpoints, liveEndpoints } from '../../src/endpoints/index.js'
+import { type LiveEndpoints, type LiveEndpointsOptions, liveEndpoints } from '../../src/endpoints/index.js'
 
 const realFetch = globalThis.fetch
 const LIVE = { 'Tidewire-Live': '1' }
@@ -35,6 +35,7 @@ beforeEach(() => {
 
 afterEach(() => {
   vi.restoreAllMocks()
+  vi.unstubAllEnvs()
   vi.stubGlobal('fetch', realFetch)
 })
 
@@ -269,21 +270,95 @@ describe('the route', () => {
     expect(routeOf()).toBe('/api/tasks')
   })
 
-  it("of Express is the router's template", async () => {
+  it.each([
+    ['', '/teams/:team', '/teams/:team', '1'],
+    ['/app', '/teams/:team', '/app/teams/:team', '1'],
+    ['/acme', '/teams/:team', '/acme/teams/:team', null],
+    ['', '/trpc/*rest', '/', null],
+  ])('of Express below "%s" with the pattern %s is %s', async (baseUrl, path, route, isTemplate) => {
     const send = await listen(
       live.node((request, response) => {
-        Object.assign(request, { baseUrl: '/api', route: { path: '/teams/:team' } })
+        Object.assign(request, { app: { path: () => '/app' }, baseUrl, route: { path } })
         response.end(read())
       }),
     )
     await send({ headers: LIVE })
-    expect(routeOf()).toBe('/api/teams/:team')
+    expect([routeOf(), new Headers(posts[0]?.init.headers).get('tidewire-template')]).toEqual([route, isTemplate])
   })
 
   it('of track is the name of its function', async () => {
     await live.track(read)
     expect(routeOf()).toBe('track/read')
   })
+})
+
+describe('a page', () => {
+  const DOCUMENT = '<html><head></head></html>'
+
+  function handlerOf(options: LiveEndpointsOptions, html = DOCUMENT) {
+    live = liveEndpoints({ url, key: 'key', timeoutMs: 60_000, pages: true, ...options })
+    const handler = live(({ headers }) => {
+      live.record('select 1')
+      const referer = headers.get('referer') ?? 'none'
+      return new Response(html, { headers: { 'content-type': 'text/html', referer } })
+    })
+    // With `Tidewire-Live`, no pause of a busy machine makes the page count as a stream.
+    return (path: string, headers: object = LIVE) =>
+      handler(new Request(`http://app.test${path}`, { headers: { ...headers } }))
+  }
+
+  it('of a fetch handler has the script below the option root, which a proxy may remove', async () => {
+    const get = handlerOf({ root: '/app/' })
+    expect(await (await get('/app/tasks')).text()).toContain('<script src="/app/_tidewire/script">')
+    for (const path of ['/app/_tidewire/script', '/_tidewire/script']) {
+      expect((await get(path)).headers.get('content-type')).toContain('javascript')
+    }
+  })
+
+  it.each([
+    ['//other.test', '/other.test'],
+    ['/\\other.test', '/%5Cother.test'],
+    ['/"><b>', '/%22%3E%3Cb%3E'],
+    ['/caf%C3%A9', '/caf%C3%A9'],
+  ])('that Express has mounted at %s has the root %s', async (baseUrl, root) => {
+    live = liveEndpoints({ url, key: 'key', timeoutMs: 60_000, pages: true })
+    const send = await listen((request, response) =>
+      live.middleware(Object.assign(request, { baseUrl }), response, () => {
+        live.record('select 1')
+        response.setHeader('content-type', 'text/html').end(DOCUMENT)
+      }),
+    )
+    expect(await (await send({})).text()).toContain(`<script src="${root}/_tidewire/script">`)
+  })
+
+  it.each(['http://app.test/list', 'none'])('of a fetch handler is refreshed with the referrer %s', async (referer) => {
+    const headers = { 'Tidewire-Live': 'page', Referer: 'http://app.test/', 'Tidewire-Referer': referer }
+    expect((await handlerOf({})('/', headers)).headers.get('referer')).toBe(referer)
+  })
+
+  // A scan in quadratic time would not end.
+  it.each(['<!--', '<script ', '<a b="', '<a = ', '<a======', '<!---->'])('is not a long run of %s', async (part) => {
+    const html = part.repeat((2 << 20) / part.length)
+    expect((await (await handlerOf({}, html)('/')).text()).length).toBe(html.length)
+  })
+
+  it.each([
+    ['', undefined, false],
+    ['', true, true],
+    ['true', undefined, true],
+    ['0', undefined, false],
+    ['1', false, false],
+  ])('in a test with TIDEWIRE_ENABLED="%s" and enabled: %s is live: %s', async (variable, enabled, isLive) => {
+    vi.stubEnv('TIDEWIRE_ENABLED', variable)
+    const html = await (await handlerOf({ enabled })('/')).text()
+    expect([html !== DOCUMENT, await ticket()]).toEqual([isLive, isLive ? 'ticket' : 'none'])
+    expect(console.warn).not.toHaveBeenCalled()
+  })
+})
+
+it('another value of TIDEWIRE_ENABLED is an error', () => {
+  vi.stubEnv('TIDEWIRE_ENABLED', 'yes')
+  expect(() => liveEndpoints({ url })).toThrow('TIDEWIRE_ENABLED is "yes"')
 })
 
 describe('a held response of Node', () => {
