@@ -6,7 +6,7 @@ Gem::Specification.new do |spec|
   spec.summary = "Makes a Rails application's pages and JSON responses live, with Tidewire."
   spec.authors = ['The Tidewire authors']
   spec.license = 'MIT'
-  spec.files = Dir['lib/**/*.rb', base: __dir__]
+  spec.files = Dir['lib/**/*.{rb,js}', base: __dir__]
   spec.required_ruby_version = '>= 3.1'
   spec.metadata['rubygems_mfa_required'] = 'true'
 

@@ -209,7 +209,7 @@ it("Action Text's editor shows the text that belongs to its lock_version", async
 it('the script has the nonce, and a skipped path has no script', async () => {
   const response = await ann.request.get('/tasks')
   const nonce = /'nonce-(.+?)'/.exec(response.headers()['content-security-policy'] ?? '')?.[1]
-  expect(await response.text()).toContain(`<script src="/_tidewire.js" nonce="${nonce}">`)
+  expect(await response.text()).toContain(`<script src="/_tidewire/script" nonce="${nonce}">`)
   const skipped = await (await ann.request.get('/reports')).text()
   expect(skipped).toContain('Buy rope')
   expect(skipped).not.toContain('tidewire')

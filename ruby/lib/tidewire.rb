@@ -1,11 +1,14 @@
 # frozen_string_literal: true
 
 require 'rails'
+require_relative 'tidewire/allowed_writes'
 require_relative 'tidewire/client'
 require_relative 'tidewire/middleware'
 require_relative 'tidewire/page'
 require_relative 'tidewire/recording'
+require_relative 'tidewire/route'
 require_relative 'tidewire/session_guard'
+require_relative 'tidewire/shared_pages'
 
 # Tidewire makes pages and JSON responses live. spec/adapters.md has the rules that it follows.
 module Tidewire
@@ -16,11 +19,13 @@ module Tidewire
   class Railtie < Rails::Railtie
     config.tidewire = ActiveSupport::OrderedOptions.new
     config.tidewire.skip = []
+    config.tidewire.cached_pages = []
 
     initializer 'tidewire.install' do |app|
       # The outermost middleware also sees the statements of the session.
       app.middleware.unshift(Middleware)
       Rack::Session::Abstract::Persisted.prepend(SessionGuard::Store)
+      ActionDispatch::Journey::Router.prepend(Route::Router) if Rails.gem_version < Gem::Version.new('7.1')
       ActiveSupport::Notifications.subscribe('sql.active_record') { |*, payload| Recording.current&.add(payload) }
     end
   end

@@ -5,14 +5,16 @@ require 'json'
 require 'net/http'
 
 module Tidewire
-  # Client gets tickets and the page's script from Tidewire. Threads may share it, and its calls never
-  # raise.
+  # Client gets tickets from Tidewire. Threads may share it, and its calls never raise.
   class Client
     # This ticket makes the page ask again after a while.
     NO_TICKET = 'none'
     TIMEOUT_SECONDS = 0.25
     PAUSE_SECONDS = 5
-    SCRIPT_SECONDS = 3600
+    # A thread may spend a quarter of its time on slow answers.
+    SLOW_SECONDS = 0.05
+    WINDOW_SECONDS = 5
+    MAX_WAITED_SECONDS = 1.25
     IDLE_SECONDS = 30
     MAX_ROUTE = 300
 
@@ -24,7 +26,6 @@ module Tidewire
 
       @key = key
       @paused_until = 0
-      @script_until = 0
       # A forked worker must not use its parent's connections, so each process has its own queue.
       @idle = Concurrent::Map.new
     end
@@ -32,7 +33,6 @@ module Tidewire
     # Returns the ticket for a request's statements.
     def ticket(recording, route, page:)
       return NO_TICKET if Tidewire.now < @paused_until
-      raise 'TIDEWIRE_KEY is not set' if @key.blank?
 
       now = Tidewire.now
       deadline = now + TIMEOUT_SECONDS
@@ -41,34 +41,37 @@ module Tidewire
       ticket = JSON.parse(exchange(request, deadline).body)['ticket']
       raise 'the response has no ticket' unless ticket&.match?(/\A[\w-]+\z/)
 
-      @logged = nil
+      answered_at = Tidewire.now
+      if answered_at - now > SLOW_SECONDS
+        count_slow_wait(now, answered_at)
+      else
+        @logged = nil
+      end
       # A late ticket could miss a change. It causes no pause, because the read has not timed out:
       # this thread has only waited for Ruby's global lock.
-      Tidewire.now <= deadline ? ticket : NO_TICKET
+      answered_at <= deadline ? ticket : NO_TICKET
     rescue StandardError => e
       @paused_until = Tidewire.now + PAUSE_SECONDS
       log(e)
       NO_TICKET
     end
 
-    # Returns the page's script, or nil if Tidewire has never delivered it.
-    def script
-      return @script if Tidewire.now < @script_until
-
-      response = exchange(Net::HTTP::Get.new("#{@url.path}/v1/page.js"), Tidewire.now + 1)
-      raise 'the response is not a script' unless response.content_type&.include?('javascript')
-
-      @script = response.body
-      @script_until = Tidewire.now + SCRIPT_SECONDS
-      @script
-    rescue StandardError => e
-      # A server that hangs must not hold a thread for each page.
-      @script_until = Tidewire.now + PAUSE_SECONDS if @script || e.is_a?(Timeout::Error)
-      log(e)
-      @script
-    end
-
     private
+
+    # Adds a slow wait to the sum of this thread, and raises if that is too high. Under a scheduler
+    # of fibers, a wait occupies no thread.
+    def count_slow_wait(began_at, ended_at)
+      return if Fiber.scheduler
+
+      ends_at, sum = Thread.current.thread_variable_get(:tidewire_waits)
+      unless ends_at && ended_at < ends_at
+        ends_at = began_at + WINDOW_SECONDS
+        sum = 0
+      end
+      sum += ended_at - began_at
+      Thread.current.thread_variable_set(:tidewire_waits, [ends_at, sum])
+      raise "slow answers have taken a quarter of a thread's time" if sum > MAX_WAITED_SECONDS
+    end
 
     def ticket_headers(route, page, took_ms)
       primary = Recording.primary
@@ -76,7 +79,8 @@ module Tidewire
       {
         'Authorization' => "Bearer #{@key}",
         'Content-Type' => 'application/json',
-        'Tidewire-Route' => ERB::Util.url_encode(route[0, MAX_ROUTE]),
+        'Tidewire-Route' => ERB::Util.url_encode(route.name[0, MAX_ROUTE]),
+        'Tidewire-Template' => ('1' if route.template?),
         'Tidewire-Took-Ms' => format('%.1f', took_ms),
         'Tidewire-Page' => ('1' if page),
         'Tidewire-Database' => database && ERB::Util.url_encode(database)

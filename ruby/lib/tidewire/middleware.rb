@@ -3,7 +3,8 @@
 module Tidewire
   # Middleware records each GET request, and gives its response a ticket. It also serves the script.
   class Middleware
-    SCRIPT_PATH = '/_tidewire.js'
+    SCRIPT_PATH = '/_tidewire/script'
+    SCRIPT = File.binread(File.join(__dir__, 'page.min.js')).freeze
     # The script fetches its page again with this value of Tidewire-Live.
     REFRESH = 'page'
     # This ticket keeps a page from making any request.
@@ -16,18 +17,26 @@ module Tidewire
 
     def initialize(app, options = Rails.configuration.tidewire)
       @app = app
-      # Tidewire does not follow the database of the application's tests.
-      @skip = options.fetch(:enabled) { !Rails.env.test? } ? Array(options[:skip]) : ['']
+      return unless enabled?(options[:enabled])
+
+      key = options[:key] || ENV.fetch('TIDEWIRE_KEY', nil)
+      if key.blank?
+        Rails.logger&.warn('tidewire: TIDEWIRE_KEY is not set, so nothing is live')
+        return
+      end
       url = options[:url] || ENV['TIDEWIRE_URL'].presence || 'http://127.0.0.1:8080'
       @public_url = options[:public_url] || ENV['TIDEWIRE_PUBLIC_URL'].presence || url
-      @client = Client.new(url, options[:key] || ENV.fetch('TIDEWIRE_KEY', nil))
+      @skip = Array(options[:skip])
+      @shared_pages = SharedPages.new(Array(options[:cached_pages]))
+      @allowed_writes = AllowedWrites.new
+      @client = Client.new(url, key) # Without a client, the adapter is off.
     end
 
     def call(env)
-      return @app.call(env) unless env['REQUEST_METHOD'] == 'GET'
+      return @app.call(env) unless @client && env['REQUEST_METHOD'] == 'GET'
 
       # The router changes these members of env.
-      root = env['SCRIPT_NAME'].presence || Rails.configuration.relative_url_root.to_s.chomp('/')
+      root = (env['SCRIPT_NAME'].presence || Rails.configuration.relative_url_root.to_s).chomp('/')
       path = "#{env['SCRIPT_NAME']}#{env['PATH_INFO']}"
       return script if path.delete_prefix(root) == SCRIPT_PATH
       return @app.call(env) if path.start_with?(*@skip)
@@ -37,46 +46,79 @@ module Tidewire
 
     private
 
-    def script
-      text = @client.script
-      return [503, { 'content-type' => 'text/plain', 'cache-control' => 'no-store' }, []] unless text
+    def enabled?(option)
+      value = option.nil? ? ENV.fetch('TIDEWIRE_ENABLED', '') : option.to_s
+      case value
+      when '' then !Rails.env.test? # Tidewire does not follow the database of the application's tests.
+      when '1', 'true' then true
+      when '0', 'false' then false
+      else raise ArgumentError, "TIDEWIRE_ENABLED is #{value.inspect}, but must be 1, true, 0 or false"
+      end
+    end
 
-      [200, { 'content-type' => 'text/javascript; charset=utf-8', 'cache-control' => 'public, max-age=3600' }, [text]]
+    def script
+      headers = { 'content-type' => 'text/javascript; charset=utf-8', 'cache-control' => 'public, max-age=3600' }
+      [200, headers.merge('content-length' => SCRIPT.bytesize.to_s), [SCRIPT]]
     end
 
     def record(env, path, root)
       live = env['HTTP_TIDEWIRE_LIVE']
-      prepare(env)
+      restore_referer(env) if live == REFRESH
+      limit_encodings(env)
       recording = Recording.new
       status, headers, body = response = Recording.into(recording) { @app.call(env) }
       return redirected(Headers[headers], body) if live == REFRESH && REDIRECTS.include?(status)
-      return response if recording.empty? || !(status.to_i.between?(200, 299) || status == 304)
+      return response if recording.empty? || !accepted?(status.to_i)
 
       headers = Headers[headers]
-      live ? forbid_caching(headers) : vary(headers)
-      return [status, headers, body] unless complete?(env, headers, body)
-
-      if status == 200 && headers['content-type']&.match?(%r{\Atext/html}i)
+      is_complete = complete?(env, headers, body)
+      if is_complete && status == 200 && headers['content-type']&.match?(%r{\Atext/html}i)
         body = [drain(body)]
         page = Page.read(body.first, headers)
       end
-      headers['tidewire-ticket'] = ticket(recording, path, page:, live:) if page || live
+      if page && !live && @shared_pages.include?(path, headers)
+        @shared_pages.log(Route.new(env, path))
+        return [status, headers, body]
+      end
+
+      live ? forbid_caching(headers) : vary(headers)
       if page
-        body = [page.with(headers['tidewire-ticket'], root + SCRIPT_PATH, @public_url)]
+        ticket = page_ticket(recording, Route.new(env, path), live)
+        body = [page.with(ticket, root + SCRIPT_PATH, @public_url)]
         headers['content-length'] = body.first.bytesize.to_s
+        # No script can read the header of a navigation, and it could overflow a proxy's buffer.
+        headers['tidewire-ticket'] = ticket unless env['HTTP_SEC_FETCH_MODE'] == 'navigate'
+      elsif live && is_complete
+        headers['tidewire-ticket'] = @client.ticket(recording, Route.new(env, path), page: false)
       end
       [status, headers, body]
     end
 
-    # Without an answer, nobody has judged a page's write, which polling would repeat.
-    def ticket(recording, path, page:, live:)
-      issued = @client.ticket(recording, path, page:)
-      issued == Client::NO_TICKET && !live && recording.write? ? PAUSED : issued
+    # The ticket of a rejected request would show when a forbidden row changes. 207 has a rejected part.
+    def accepted?(status) = (status.between?(200, 299) && status != 207) || status == 304
+
+    def page_ticket(recording, route, live)
+      ticket = @client.ticket(recording, route, page: true)
+      if ticket == Client::NO_TICKET
+        # Nobody has judged this request's writes, which polling would repeat.
+        may_poll = live == REFRESH || recording.writes.all? { @allowed_writes.include?(_1) }
+        return may_poll ? ticket : PAUSED
+      end
+      recording.writes.each { @allowed_writes.add(_1) } unless ticket == PAUSED
+      ticket
     end
 
-    # Removes the headers that would keep a page from getting its tags.
-    def prepare(env)
-      %w[HTTP_IF_NONE_MATCH HTTP_IF_MODIFIED_SINCE].each { env.delete(_1) } if env['HTTP_TIDEWIRE_LIVE'] == REFRESH
+    # The browser names the page itself as the referrer of a refresh.
+    def restore_referer(env)
+      referer = env['HTTP_TIDEWIRE_REFERER']
+      if referer == 'none'
+        env.delete('HTTP_REFERER')
+      elsif referer
+        env['HTTP_REFERER'] = referer
+      end
+    end
+
+    def limit_encodings(env)
       return unless env['HTTP_ACCEPT_ENCODING'] && env['HTTP_ACCEPT']&.include?('text/html')
 
       # Ruby can decode neither Brotli nor Zstandard.

@@ -11,9 +11,12 @@ module Tidewire
     MAX_TEXT_BYTES = 1000
     # The server cannot parse this statement, and so lets the ticket expire soon.
     UNKNOWN = '{"sql":""}'
-    # This stands for a write to another database. The server pauses a page that has made one.
+    # This stands for a write that is left out. The server pauses a page that has made one.
     UNKNOWN_WRITE = '{"sql":"CALL"}'
-    WRITE = %r{\A(\s|/\*[^*]*\*/)*(insert|update|delete|replace|merge|call)\b}i
+    WRITE = %r{
+      \A(?:\s|--[^\n]*+\n|/\*[^*]*+\*++(?:[^/*][^*]*+\*++)*+/)*+
+      (?:with\b.*?\b)?(?:insert|update|delete|replace|merge|call)\b
+    }imx
     # The server matches this parameter with every value.
     ANY_VALUE = {}.freeze
     # Statements with these names neither read what a page shows nor perform an action.
@@ -48,33 +51,33 @@ module Tidewire
       end
     end
 
+    # This has the SQL of each write, as bytes.
+    attr_reader :writes
+
     def initialize
       @began_at = Tidewire.now
       @statements = Set.new
       @bytes = 0
-      @has_write = false
+      @writes = Set.new
       @sources = Hash.new { |known, connection| known[connection] = source_of(connection) }.compare_by_identity
     end
 
     def empty? = @statements.empty?
 
-    # Reports whether any statement is plainly a write.
-    def write? = @has_write
-
     # Adds the payload of a notification. It never raises, since that would fail the statement.
     def add(payload)
-      name = payload[:name].to_s
-      return if IGNORED.match?(name)
+      return if IGNORED.match?(payload[:name].to_s)
 
+      sql = payload[:sql].b
+      is_write = WRITE.match?(sql)
+      @writes << sql if is_write
+      stand_in = is_write ? UNKNOWN_WRITE : UNKNOWN
       source = @sources[payload[:connection]]
-      is_write = WRITE.match?(payload[:sql].b)
-      @has_write ||= is_write
-      store(payload) if source != :other
-      @statements << UNKNOWN_WRITE if source == :other && is_write
+      @statements << ((json_of(payload) if source != :other) || stand_in)
       # A replica has the same tables, but may still lack a change at its signal.
-      @statements << UNKNOWN if source != :primary
+      @statements << UNKNOWN if source == :replica
     rescue StandardError
-      @statements << UNKNOWN
+      @statements << (stand_in || UNKNOWN)
     end
 
     # Returns the milliseconds from the start of the request until a time of Tidewire.now.
@@ -95,14 +98,15 @@ module Tidewire
       settings.slice(:host, :port) == Recording.primary.slice(:host, :port) ? :primary : :replica
     end
 
-    def store(payload)
+    # Returns a statement as JSON, or nil if it does not fit.
+    def json_of(payload)
       binds = payload[:type_casted_binds]
       binds = binds.call if binds.respond_to?(:call) # The query cache casts them only on demand.
       json = JSON.generate({ sql: payload[:sql], params: Array(binds).map { |value| param(value) } })
-      return if @statements.include?(json)
+      return json if @statements.include?(json)
 
       @bytes += json.bytesize + 1
-      @statements << (@bytes <= MAX_BYTES ? json : UNKNOWN)
+      json if @bytes <= MAX_BYTES
     end
 
     def param(value)
