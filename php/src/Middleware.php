@@ -4,7 +4,6 @@ namespace Tidewire;
 
 use Closure;
 use Illuminate\Http\Request;
-use Illuminate\Support\Str;
 use Symfony\Component\HttpFoundation\Response;
 
 /** The outermost middleware. It traces a request, and gives its response a ticket on demand. */
@@ -12,17 +11,23 @@ class Middleware
 {
     /** With this in place of a ticket, Inertia's helper refreshes once to get one. */
     private const PARTIAL = 'stream';
+    private const MAX_LOGGED_ROUTES = 100;
 
     public function handle(Request $request, Closure $next): Response
     {
         if (Trace::current()) { // An internal request belongs to the one that makes it.
             return $next($request);
         }
-        if (config('tidewire.pages') && $request->isMethodCacheable() && $request->getPathInfo() === Script::PATH) {
-            return Script::response()->prepare($request);
+        $isOn = Settings::isOn();
+        if (! $isOn && Settings::isEnabled()) {
+            Notes::warnOnce('keyless', 'TIDEWIRE_KEY is not set, so nothing is live');
         }
-        $trace = new Trace(isSkipped: $this->isSkipped($request));
-        $mayBePage = ! $trace->isSkipped && Page::mayAnswer($request);
+        if ($isOn && config('tidewire.pages') && $request->isMethodCacheable() && $request->getPathInfo() === Page::SCRIPT_PATH) {
+            return Page::script()->prepare($request);
+        }
+        // The helpers and Echo need a trace even while the adapter is off.
+        $trace = new Trace(isSkipped: Settings::lists('skip', $request), isOn: $isOn);
+        $mayBePage = $isOn && ! $trace->isSkipped && Page::mayAnswer($request);
         if ($mayBePage) {
             Page::prepare($request);
         }
@@ -36,7 +41,7 @@ class Middleware
             }
         }
         $isStream = $response->getContent() === false; // A stream runs its statements later.
-        if (! $isStream && ! $trace->isSkipped) {
+        if (! $isStream && ! $trace->isSkipped && ($isOn || Refresh::isByHelper($request))) {
             $this->addTicket($request, $response, $trace, $mayBePage);
             Refresh::stayOnPage($request, $response);
         }
@@ -44,38 +49,37 @@ class Middleware
         return $response;
     }
 
-    private function isSkipped(Request $request): bool
-    {
-        $prefixes = array_map(fn (string $prefix) => Str::start($prefix, '/'), (array) config('tidewire.skip'));
-
-        return Str::startsWith(rawurldecode($request->getPathInfo()), $prefixes);
-    }
-
     private function addTicket(Request $request, Response $response, Trace $trace, bool $mayBePage): void
     {
-        // The ticket of a rejected request would show when a forbidden row changes.
-        $isAccepted = $response->isSuccessful() || $response->getStatusCode() === 304;
+        $isAccepted = $this->mayHaveTicket($response);
         $isGet = $isAccepted && $request->isMethod('GET');
         $isRead = $isGet && $trace->hasStatements();
         $isLive = $request->hasHeader('Tidewire-Live');
-        $isInBody = str_contains($response->getContent(), $trace->placeholder);
+        $isInBody = $trace->isOn && str_contains($response->getContent(), $trace->placeholder);
         $page = $isRead && $mayBePage && ! $isInBody ? Page::in($response) : null;
+        if (! $isLive && $page?->isShared() && ! Settings::lists('cached_pages', $request)) {
+            $route = Route::of($request)->name;
+            $warning = "$route is not live, since shared caches may keep it: list it in tidewire.cached_pages to make it live";
+            Notes::warnOnce('shared', $warning, self::MAX_LOGGED_ROUTES);
+
+            return;
+        }
         $ticket = '';
         if ($isAccepted && ! $isLive && $request->hasHeader('X-Inertia-Partial-Component')) {
             // A ticket would lack the rows of the props that this reload has left out.
             $ticket = self::PARTIAL;
-        } elseif ($page || ($isRead && $isLive) || ($isAccepted && $isInBody)) {
-            $ticket = Tickets::of($trace, $this->routeOf($request), isPage: $page !== null);
-        }
-        if ($page && ! $isLive && $ticket === 'none' && $trace->hasWrite) {
-            $ticket = 'paused'; // Nobody has judged that write, which polling would repeat.
+        } elseif ($page) {
+            $ticket = Tickets::ofPage($trace, Route::of($request), isRefresh: $request->header('Tidewire-Live') === Page::REFRESH);
+        } elseif (($isRead && $isLive) || ($isAccepted && $isInBody)) {
+            $ticket = Tickets::of($trace, Route::of($request));
         }
         if ($isInBody) {
             $this->setContent($response, str_replace($trace->placeholder, $ticket, $response->getContent()));
         } elseif ($page) {
             $this->setContent($response, $page->withTicket($ticket, $request));
         }
-        if ($isRead && ($isLive || $page)) {
+        // No script can read the header of a navigation, and it could overflow a proxy's buffer.
+        if ($isRead && ($isLive || $page) && $request->header('Sec-Fetch-Mode') !== 'navigate') {
             $response->headers->set('Tidewire-Ticket', $ticket);
         }
         if ($isGet && $isLive) {
@@ -85,16 +89,13 @@ class Middleware
         }
     }
 
-    /** Returns the route's template. All of Livewire's updates have one route, so they get their components' names. */
-    private function routeOf(Request $request): string
+    /** The ticket of a rejected request would show when a forbidden row changes. 207 has a rejected part. */
+    private function mayHaveTicket(Response $response): bool
     {
-        if (! $request->routeIs('*livewire.update')) {
-            return '/'.ltrim($request->route()?->uri() ?? $request->path(), '/');
-        }
-        $nameOf = fn (array $component) => data_get(json_decode($component['snapshot']), 'memo.name');
-        $names = rescue(fn () => collect($request->input('components'))->map($nameOf)->unique()->implode(','), '', false);
+        $status = $response->getStatusCode();
+        $isAttachment = preg_match('/^attachment/i', $response->headers->get('Content-Disposition', ''));
 
-        return '/livewire/'.str_replace('::', '.', $names ?: 'update');
+        return (($response->isSuccessful() && $status !== 207) || $status === 304) && ! $isAttachment;
     }
 
     private function setContent(Response $response, string $content): void

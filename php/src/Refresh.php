@@ -11,6 +11,12 @@ class Refresh
     /** The value of Tidewire-Live from the helpers for Blade, Livewire and Inertia. */
     private const VIEW = 'view';
 
+    /** Reports whether a helper has sent a request. The helpers poll even while the adapter is off. */
+    public static function isByHelper(Request $request): bool
+    {
+        return $request->header('Tidewire-Live') === self::VIEW;
+    }
+
     public static function stayOnPage(Request $request, Response $response): void
     {
         $live = $request->header('Tidewire-Live');

@@ -21,7 +21,9 @@ class ServiceProvider extends \Illuminate\Support\ServiceProvider
             'key' => env('TIDEWIRE_KEY'),
             'secret' => env('TIDEWIRE_SECRET'),
             'pages' => env('TIDEWIRE_PAGES', false),
+            'enabled' => env('TIDEWIRE_ENABLED'),
             'skip' => [],
+            'cached_pages' => [],
         ];
         config(['tidewire' => config('tidewire', []) + $defaults]);
         config(['broadcasting.connections.tidewire.driver' => 'tidewire']);
@@ -42,7 +44,9 @@ class ServiceProvider extends \Illuminate\Support\ServiceProvider
         $logouts = [Logout::class, CurrentDeviceLogout::class, OtherDeviceLogout::class];
         Event::listen($logouts, function (object $logout): void {
             $id = $logout->user?->getAuthIdentifier();
-            if (filled($id)) {
+            // Echo's channels work while the adapter is off, so only tests may leave this out.
+            $isLeftOut = $this->app->runningUnitTests() && ! Settings::isOn();
+            if (filled($id) && Settings::hasKey() && ! $isLeftOut) {
                 Tidewire::reauthorize($id);
             }
         });

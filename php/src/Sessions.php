@@ -39,7 +39,7 @@ class Sessions extends StartSession
     {
         $isRead = $request->isMethod('GET') || $this->isLivewireRefresh($request);
 
-        return $isRead && $request->hasHeader('Tidewire-Live');
+        return $isRead && $request->hasHeader('Tidewire-Live') && (Settings::isOn() || Refresh::isByHelper($request));
     }
 
     private function isLivewireRefresh(Request $request): bool

@@ -8,37 +8,85 @@ class Tickets
     /** With this ticket, the page polls. */
     public const NONE = 'none';
 
+    /** With this ticket, the page makes no request. */
+    private const PAUSED = 'paused';
     private const TIMEOUT_MS = 250;
     private const PAUSE_SECONDS = 5;
     private const MAX_ROUTE_BYTES = 500;
+    private const MAX_FORMS = 500;
+    // A worker may spend a quarter of its time on slow answers.
+    private const SLOW_SECONDS = 0.05;
+    private const WINDOW_SECONDS = 5;
+    private const MAX_WAITED_SECONDS = 1.25;
 
     /** Returns the ticket, or NONE. It never throws. */
-    public static function of(Trace $trace, string $route, bool $isPage = false): string
+    public static function of(Trace $trace, Route $route, bool $isPage = false): string
     {
         $failure = Notes::get('failure');
-        if ($failure && abs(microtime(true) - $failure['at']) < self::PAUSE_SECONDS) {
+        $began = microtime(true);
+        if (abs($began - ($failure['at'] ?? 0)) < self::PAUSE_SECONDS) {
             return self::NONE;
         }
         try {
             $ticket = self::request($trace, $route, $isPage);
+            $ended = microtime(true);
+            if ($ended - $began > self::SLOW_SECONDS) {
+                self::countSlowWait($began, $ended);
+            } elseif ($failure) {
+                Notes::forget('failure');
+            }
         } catch (\Throwable $error) {
-            self::noteFailure($error->getMessage(), $failure['cause'] ?? null);
+            self::noteFailure($error->getMessage());
 
             return self::NONE;
-        }
-        if ($failure) {
-            Notes::forget('failure');
         }
 
         return $ticket;
     }
 
-    private static function request(Trace $trace, string $route, bool $isPage): string
+    /** Returns the ticket of a page. It remembers the writes that Tidewire allows, for the time of an outage. */
+    public static function ofPage(Trace $trace, Route $route, bool $isRefresh): string
     {
-        if (blank(config('tidewire.key'))) {
-            throw new \RuntimeException('TIDEWIRE_KEY is not set');
+        $ticket = self::of($trace, $route, isPage: true);
+        if (! $trace->writes || $ticket === self::PAUSED) {
+            return $ticket;
         }
-        $headers = ['Tidewire-Route: '.rawurlencode(substr($route, 0, self::MAX_ROUTE_BYTES))];
+        // The form of a write is its SQL without literals.
+        $hashOfForm = fn (string $sql) => substr(md5(preg_replace("/'[^']*+'|\b\d++\b/", '', $sql) ?? $sql), 0, 16);
+        $newForms = array_diff(array_map($hashOfForm, array_keys($trace->writes)), Notes::get('writes'));
+        if ($ticket === self::NONE) {
+            // Nobody has judged those writes, which polling would repeat.
+            return $newForms && ! $isRefresh ? self::PAUSED : self::NONE;
+        }
+        if ($newForms) {
+            Notes::update('writes', fn (array $forms) => array_slice(array_unique([...$forms, ...$newForms]), -self::MAX_FORMS));
+        }
+
+        return $ticket;
+    }
+
+    /** Adds a slow wait to the sum of this worker, and throws if that is too high. */
+    private static function countSlowWait(float $began, float $ended): void
+    {
+        $worker = gethostname().' '.getmypid();
+        $waits = Notes::update('waits', function (array $waits) use ($worker, $began, $ended): array {
+            $waits = array_filter($waits, fn (array $wait) => abs($ended - $wait['since']) < self::WINDOW_SECONDS);
+            $waits[$worker] ??= ['since' => $began, 'sum' => 0];
+            $waits[$worker]['sum'] += $ended - $began;
+
+            return $waits;
+        });
+        if ($waits[$worker]['sum'] > self::MAX_WAITED_SECONDS) {
+            throw new \RuntimeException("slow answers have taken a quarter of a worker's time");
+        }
+    }
+
+    private static function request(Trace $trace, Route $route, bool $isPage): string
+    {
+        $headers = ['Tidewire-Route: '.rawurlencode(substr($route->name, 0, self::MAX_ROUTE_BYTES))];
+        if ($route->isTemplate) {
+            $headers[] = 'Tidewire-Template: 1';
+        }
         if ($trace->database !== null) {
             $headers[] = 'Tidewire-Database: '.rawurlencode($trace->database);
         }
@@ -61,11 +109,17 @@ class Tickets
         return $ticket;
     }
 
-    private static function noteFailure(string $cause, ?string $earlierCause): void
+    private static function noteFailure(string $cause): void
     {
-        Notes::put('failure', ['at' => microtime(true), 'cause' => $cause]);
         // Tidewire's errors may have an id, which differs each time.
-        if (substr($cause, 0, 100) !== substr((string) $earlierCause, 0, 100)) {
+        $hash = md5(substr($cause, 0, 100));
+        $isNew = false;
+        Notes::update('failure', function (array $earlier) use ($hash, &$isNew): array {
+            $isNew = $hash !== ($earlier['cause'] ?? null);
+
+            return ['at' => microtime(true), 'cause' => $hash];
+        });
+        if ($isNew) {
             rescue(fn () => logger()->error("Tidewire: pages poll, because they get no ticket: $cause"), null, false);
         }
     }

@@ -29,16 +29,10 @@ class Tidewire
         }
     }
 
-    /** Returns the address of a path of Tidewire's HTTP API. */
-    public static function urlOf(string $path): string
-    {
-        return rtrim(config('tidewire.url'), '/')."/v1/$path";
-    }
-
     /** Posts JSON to Tidewire's HTTP API, and returns the response. It throws unless that succeeds. */
     public static function post(string $path, string $json, float $seconds = 2, array $headers = []): array
     {
-        $url = self::urlOf($path);
+        $url = rtrim(config('tidewire.url'), '/')."/v1/$path";
         $context = stream_context_create(['http' => [
             'method' => 'POST',
             'header' => ['Authorization: Bearer '.config('tidewire.key'), 'Content-Type: application/json', ...$headers],

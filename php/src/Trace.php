@@ -12,12 +12,12 @@ class Trace
     private const MAX_PARAM_BYTES = 1000;
     private const UNKNOWN = '{"sql":""}'; // Tidewire cannot parse it, so the ticket expires soon.
     private const UNKNOWN_WRITE = '{"sql":"CALL"}'; // It also pauses a page.
-    private const WRITE = '~^(\s|/\*[^*]*\*/)*(insert|update|delete|replace|merge|call)\b~i';
+    private const WRITE = '~\A(\s|--[^\n]*+\n|/\*[^*]*+\*++([^/*][^*]*+\*++)*+/)*+(with\b.*?\b)?(insert|update|delete|replace|merge|call)\b~is';
     // These servers start Laravel for each request. Octane does not, and its $_SERVER may be the worker's.
     private const STARTING_SERVERS = ['fpm-fcgi', 'cgi-fcgi', 'apache2handler', 'litespeed', 'cli-server'];
 
     public string $placeholder;
-    public bool $hasWrite = false; // Whether any statement is plainly a write.
+    public array $writes = []; // The keys are the SQL of each write.
     public int $count = 0; // How many statements are recorded, with repetitions.
     public array $afterwards = []; // The keys are the ids of users, so that each is checked once.
     public ?string $database = null; // It is set only on MySQL.
@@ -27,10 +27,10 @@ class Trace
     private array $storePatterns = []; // The keys are the table prefixes of connections.
     private array $statements = []; // The keys are the JSON of each statement.
 
-    /** A skipped request records nothing. */
-    public function __construct(public bool $isSkipped = false)
+    /** A trace records nothing if its request is skipped, or if the adapter is off. */
+    public function __construct(public bool $isSkipped = false, public bool $isOn = true)
     {
-        $this->placeholder = 'tidewire'.bin2hex(random_bytes(16));
+        $this->placeholder = $isOn ? 'tidewire'.bin2hex(random_bytes(16)) : Tickets::NONE;
         $this->began = hrtime(true);
         if (in_array(PHP_SAPI, self::STARTING_SERVERS, true) && isset($_SERVER['REQUEST_TIME_FLOAT'])) {
             $this->startUpMs = max(0, microtime(true) - $_SERVER['REQUEST_TIME_FLOAT']) * 1000;
@@ -44,26 +44,21 @@ class Trace
 
     public function record(QueryExecuted $query): void
     {
-        if ($this->isSkipped || $this->bytes > self::MAX_BYTES || $this->isOfStore($query)) {
+        if ($this->isSkipped || ! $this->isOn || $this->isOfStore($query)) {
             return;
         }
         $this->count++;
-        $isWrite = preg_match(self::WRITE, $query->sql) === 1;
-        $this->hasWrite = $this->hasWrite || $isWrite;
-        $bindings = array_values($query->connection->prepareBindings($query->bindings));
-        $params = array_map([$this, 'param'], $bindings);
-        $json = json_encode(['sql' => $query->sql, 'params' => $params]) ?: self::UNKNOWN;
-        if (! isset($this->statements[$json])) {
-            $this->bytes += strlen($json) + 1;
+        $isWrite = preg_match(self::WRITE, $query->sql) !== 0; // If PCRE gives up, it may be one.
+        if ($isWrite) {
+            $this->writes[$query->sql] = true;
         }
         // Tidewire follows one database, whose tables may have the same names as another's.
         $isElsewhere = $query->connection->getDatabaseName() !== app('db')->getDatabaseName();
-        if ($isElsewhere || $this->bytes > self::MAX_BYTES) {
-            $json = $isWrite ? self::UNKNOWN_WRITE : self::UNKNOWN;
-        } elseif ($query->connection instanceof MySqlConnection) {
+        $json = $isElsewhere ? null : $this->jsonOf($query);
+        if ($json !== null && $query->connection instanceof MySqlConnection) {
             $this->database = $query->connection->getDatabaseName();
         }
-        $this->statements[$json] = true;
+        $this->statements[$json ?? ($isWrite ? self::UNKNOWN_WRITE : self::UNKNOWN)] = true;
     }
 
     public function hasStatements(): bool
@@ -83,6 +78,21 @@ class Trace
         $ageMs = ceil(($time - $this->began) / 1e6);
 
         return sprintf('{"age_ms":%d,"statements":[%s]}', $ageMs, implode(',', array_keys($this->statements)));
+    }
+
+    /** Returns a statement as JSON, or null if it does not fit or cannot be encoded. */
+    private function jsonOf(QueryExecuted $query): ?string
+    {
+        if ($this->bytes > self::MAX_BYTES) {
+            return null;
+        }
+        $bindings = array_values($query->connection->prepareBindings($query->bindings));
+        $json = (string) json_encode(['sql' => $query->sql, 'params' => array_map([$this, 'param'], $bindings)]);
+        if (! isset($this->statements[$json])) {
+            $this->bytes += strlen($json) + 1;
+        }
+
+        return $json !== '' && $this->bytes <= self::MAX_BYTES ? $json : null;
     }
 
     /** Recognizes Laravel's database drivers of sessions and caches, whose rows any request changes. */
