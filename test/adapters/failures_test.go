@@ -4,8 +4,8 @@ package adapters_test
 
 import (
 	"net/http"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -63,24 +63,21 @@ func pausesForASlowServer(t *testing.T, s *site) {
 	s.get(t, "/tasks/team?v=1", live)
 	s.gateway.become(lagging)
 	defer s.gateway.become(healthy)
-	var hasPaused atomic.Bool
-	var visitors sync.WaitGroup
-	for range maxWorkers {
-		visitors.Go(func() {
-			for i := 0; i < 60 && !hasPaused.Load(); i++ {
-				got, err := s.try(http.MethodGet, "/tasks/team?v=1", live)
-				if err != nil {
-					t.Error(err)
-					return
+	// On a busy machine, a timeout may cause a pause first. Only the log tells the two apart.
+	testenv.Eventually(t, "a pause for slow answers", func() bool {
+		var visitors sync.WaitGroup
+		for range maxWorkers {
+			visitors.Go(func() {
+				for range 4 {
+					if _, err := s.try(http.MethodGet, "/tasks/team?v=1", live); err != nil {
+						t.Error(err)
+					}
 				}
-				if got.ticket() == "none" {
-					hasPaused.Store(true)
-				}
-			}
-		})
-	}
-	visitors.Wait()
-	equal(t, "the adapter has paused", hasPaused.Load(), true)
+			})
+		}
+		visitors.Wait()
+		return strings.Contains(s.output.String(), "slow answers")
+	})
 }
 
 // The server never answers, so any response shows that the adapter has a timeout.

@@ -54,6 +54,8 @@ type vector struct {
 		Nonce string `json:"nonce"`
 		// Headers has a value or an element of some headers of the response. Empty means none.
 		Headers map[string]string `json:"headers"`
+		// Lacks has an element that a header of the response must not have.
+		Lacks map[string]string `json:"lacks"`
 		// SentHeaders has the values of some headers of the request for the ticket.
 		SentHeaders map[string]string `json:"sentHeaders"`
 	} `json:"want"`
@@ -113,6 +115,9 @@ func (v vector) check(t *testing.T, s *site) {
 		if value := got.Header.Get(name); value != want && (want == "" || !got.lists(name, want)) {
 			t.Errorf("%s = %q, want %q", name, value, want)
 		}
+	}
+	for name, element := range v.Want.Lacks {
+		equal(t, name+" has "+element, got.lists(name, element), false)
 	}
 	if v.Want.Ticket != "issued" {
 		equal(t, "ticket", got.ticket(), v.Want.Ticket)
