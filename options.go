@@ -68,6 +68,9 @@ type Options struct {
 	SubquerySchema string
 	// RowSecurity says how actors appear to PostgreSQL, for entities and writes with RowSecurity.
 	RowSecurity RowSecurity
+	// RepeatableWrites lists tables that the refresh of a live HTML page may write again, such as a
+	// counter of views. Sessions and times of activity need no entry.
+	RepeatableWrites []string
 
 	// KeepAnswers is how long the answers of mutations are kept, so that a client that got none can
 	// repeat its write. Zero means 7 days.
@@ -150,6 +153,7 @@ func (o Options) toNode() node.Options {
 		Cluster:             (*node.Cluster)(o.Cluster),
 		Database:            o.Database,
 		SubquerySchema:      o.SubquerySchema,
+		RepeatableWrites:    o.RepeatableWrites,
 		RowSecurity:         node.RowSecurity(o.RowSecurity),
 		KeepAnswers:         o.KeepAnswers,
 		Limits:              node.Limits(o.Limits),

@@ -329,6 +329,14 @@ paths:
           in: header
           schema: {type: string}
           description: Says that the response is an HTML page. Its ticket is `paused` if a refresh would repeat a write.
+        - name: Tidewire-Acted
+          in: header
+          schema: {type: string}
+          description: What the page's request has done outside the database, such as `mail`, `job` or `secret`. Its ticket is then `paused`.
+        - name: Tidewire-Late
+          in: header
+          schema: {type: string}
+          description: The ticket of a page whose request has run these statements, or had that effect, after its response. The answer is `paused` or `none`.
         - name: Tidewire-Took-Ms
           in: header
           schema: {type: number, minimum: 0}
@@ -369,6 +377,7 @@ paths:
                 required: [ticket, whole, timed]
                 properties:
                   ticket: {type: string, maxLength: 1000}
+                  watch: {type: string, description: A ticket that only tells a paused page that it is out of date.}
                   whole: {type: array, items: {type: string}, description: The tables that are followed without a key.}
                   timed: {type: array, items: {type: string}, description: What is followed by a timer.}
                   pending:

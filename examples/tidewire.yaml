@@ -52,6 +52,9 @@ backend_keys:
     key_env: TIDEWIRE_BACKEND_KEY # or key: for the key itself; at least 16 bytes
     role: backend # view, read and admin open the console at /console/
 
+# Tables that the refresh of a live page may write again. Any other write pauses its page.
+repeatable_writes: []
+
 # What clients may do. The first pattern that matches counts; without one the channel is forbidden.
 # guard: public, readonly, or a CEL expression over actor.id, actor.claims, action, channel, params.
 channels:

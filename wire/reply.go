@@ -28,6 +28,7 @@ const (
 	TypeGranted         = "granted" // see [Command.Standby]
 	TypeChanged         = "changed" // ends the subscription of a [Command.Ticket]
 	TypeQueued          = "queued"  // says that it waits for its turn: see [Reply.For]
+	TypePaused          = "paused"  // says that its page has acted, and must not be fetched again
 	TypeReconnect       = "reconnect"
 	TypeUpdateAvailable = "update-available"
 )
@@ -150,7 +151,11 @@ type Reply struct {
 	// ChangedAt identifies the moment of a [TypeChanged]. Only its node can read it. A development
 	// server also sets Cause, to a table or to "timer".
 	ChangedAt string `json:"at,omitempty"`
-	// For is the sid of a [TypeQueued]. Any message with the SID of a ticket ends its subscription.
+	// IsNews is set in the [TypeChanged] of a page that has acted, if another request has certainly
+	// changed its rows.
+	IsNews bool `json:"news,omitempty"`
+	// For is the sid of a [TypeQueued] or a [TypePaused]. Any message with the SID of a ticket ends
+	// its subscription.
 	For string `json:"for,omitempty"`
 }
 

@@ -239,7 +239,7 @@ func (n *Node) initSources(table dialect.Table) []source.Source {
 			ReachTimeout: o.CommandTimeout, OptionalClaims: o.OptionalClaims,
 		})
 		n.endpoints = endpoints.New(endpoints.Config{
-			Record: o.EndpointRecord, TellsCauses: o.TellsCauses,
+			Record: o.EndpointRecord, TellsCauses: o.TellsCauses, RepeatableWrites: o.RepeatableWrites,
 			Database: database, Engine: n.queries.Engine(), Backend: o.Backend, Problems: n.problems,
 			WaitingBytes: n.queries.Engine().SideBudget(),
 			Logger:       n.failures, SignalsPerSecond: l.SignalsPerSecond,

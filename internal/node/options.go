@@ -44,6 +44,8 @@ type Options struct {
 	SubquerySchema string
 	RowSecurity    RowSecurity
 
+	RepeatableWrites []string
+
 	KeepAnswers time.Duration
 
 	Limits Limits

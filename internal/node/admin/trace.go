@@ -127,7 +127,7 @@ func (o observer) Sent(s *session.Session, said dialect.Said) {
 	case wire.Welcome:
 		o.traces.log.add(o.event(s, wire.TypeWelcome, ""))
 	case wire.Reply:
-		if said.Type == wire.TypeChanged || said.Type == wire.TypeQueued { // No sid finds its query.
+		if said.Type == wire.TypeChanged || said.For != "" { // No sid finds its query.
 			o.traces.log.add(o.event(s, said.Type, endpoints.Name))
 		} else if said.Code == "" { // Rejected records the others
 			o.traces.log.add(o.event(s, said.Type, cmp.Or(said.Channel, s.QueryName(said.SID))))

@@ -19,8 +19,11 @@ func (m *matcher) admit(ctx context.Context, arrived []*subscription) {
 		m.pacer.noteArrival(sub)
 		// An old ticket is filed too, so that a change of its rows lets it pass the other old ones.
 		m.file(sub, now)
-		if sub.expires <= now || sub.since <= m.ring.floor {
-			m.move(sub, dueUnsure)
+		m.pauseIfLate(sub)
+		if sub.state == waiting && (sub.expires <= now || sub.since <= m.ring.floor) {
+			m.doubt(sub, now)
+		}
+		if sub.state != waiting {
 			continue
 		}
 		for i := range sub.postings {
@@ -63,7 +66,9 @@ func (m *matcher) follow(sub *subscription, p *path, now instant) {
 	m.tables.want(p.table())
 	table := m.tables.current().table(p.table())
 	if table == nil {
-		sub.expires = min(sub.expires, now.add(timedLife))
+		if !sub.isWatcher {
+			sub.expires = min(sub.expires, now.add(timedLife))
+		}
 		return
 	}
 	isKey := func(name string) bool { return slices.Contains(p.steps[0].Out, name) }
@@ -73,7 +78,8 @@ func (m *matcher) follow(sub *subscription, p *path, now instant) {
 		return
 	}
 	m.old.add(table.Table, isKey)
-	if p.id.columns != analysis.AllColumns {
+	// A watcher has to tell times of activity from news.
+	if p.id.columns != analysis.AllColumns || sub.isWatcher {
 		m.named.add(table.Table, isNamed)
 	}
 }

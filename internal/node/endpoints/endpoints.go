@@ -55,6 +55,8 @@ type Config struct {
 	SignalsPerSecond int
 	// WaitingBytes bounds the memory of all subscriptions.
 	WaitingBytes int
+	// RepeatableWrites lists further tables that the refresh of an HTML page may write again.
+	RepeatableWrites []string
 	// Record receives the routes and the findings. Nil means a new one.
 	Record *Record
 	// TellsCauses puts the cause into each signal. That shows the names of tables to clients.
@@ -70,6 +72,7 @@ type Service struct {
 	inbox  *inbox
 	notes  *notes
 	counts counts
+	late   lateReports
 	// pending has requests that wait for the description of a table. Nobody closes it.
 	pending chan *request
 	// doubts has the stamps of the doubtful changes that have lately signalled a connection. The

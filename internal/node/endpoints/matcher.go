@@ -12,6 +12,7 @@ import (
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/db/sqldialect"
 	"github.com/tidewire/tidewire/internal/node/source"
+	"github.com/tidewire/tidewire/wire"
 )
 
 const (
@@ -71,6 +72,11 @@ func (m *matcher) run(ctx context.Context) {
 			return
 		}
 		began := time.Now()
+		if m.late.takeNews() {
+			for sub := range m.open {
+				m.pauseIfLate(sub)
+			}
+		}
 		m.matchChanges(ctx)
 		arrived, left, hidden := m.inbox.takeSubscriptions()
 		m.admit(ctx, arrived)
@@ -225,6 +231,12 @@ func (m *matcher) offer(sub *subscription, p *path, changes []*change, due state
 	if due <= sub.state {
 		return
 	}
+	if sub.isWatcher {
+		if due == dueByKey {
+			m.offerWatcher(sub, p, changes)
+		}
+		return
+	}
 	if c := sub.meet(p.table(), changes, due); c != nil {
 		sub.cause, _ = c.causeOn(p)
 		m.move(sub, due)
@@ -235,6 +247,16 @@ func (m *matcher) offer(sub *subscription, p *path, changes []*change, due state
 func (m *matcher) offerUntraced(sub *subscription, p *path, changes []*change) {
 	m.offer(sub, p, changes, dueWide)
 	m.offer(sub, p, changes, dueUnsure)
+}
+
+// doubt makes a subscription due that has expired, or may have missed a change. A watcher goes on
+// until it expires, since a later change may still be certain.
+func (m *matcher) doubt(sub *subscription, now instant) {
+	if !sub.isWatcher {
+		m.move(sub, dueUnsure)
+	} else if sub.expires <= now {
+		m.endWatcher(sub, false)
+	}
 }
 
 func (m *matcher) evict() {
@@ -252,10 +274,11 @@ func (m *matcher) sweep() {
 	isBlind := m.Engine.IsStale() || m.unconfirmed != nil
 	for sub := range m.open {
 		if sub.expires <= now || isBlind && sub.since.add(timedLife) <= now {
-			m.move(sub, dueUnsure)
+			m.doubt(sub, now)
 		}
 		if sub.state.isDue() && !sub.knowsQueue && sub.dueAt.add(queuedAfter) <= now {
-			sub.tellQueued()
+			sub.knowsQueue = true
+			sub.tell(wire.TypeQueued)
 		}
 	}
 	m.counts.spread.Store(int64(m.pacer.spread(maps.Keys(m.open), now)))

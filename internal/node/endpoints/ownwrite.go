@@ -14,6 +14,7 @@ import (
 // ownWrite is what a request writes to a table that it also reads, such as a session's last_seen.
 type ownWrite struct {
 	inserts bool
+	deletes bool     // only in the ticket of a watcher
 	columns []string // those that its updates set
 }
 

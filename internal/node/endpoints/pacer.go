@@ -218,7 +218,7 @@ func (p *pacer) spread(subs iter.Seq[*subscription], now instant) time.Duration 
 	var total time.Duration
 	count := 0
 	for sub := range subs {
-		if !sub.isHidden {
+		if !sub.isHidden && !sub.isWatcher {
 			total += p.costs.ofRoute(sub, now).cost
 			count++
 		}

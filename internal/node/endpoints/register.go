@@ -41,10 +41,12 @@ type request struct {
 		Params params `json:"params"`
 	} `json:"statements"`
 
-	received  time.Time
-	route     string
-	databases string // its [databaseHeader]
-	isPage    bool   // It has the [pageHeader].
+	received   time.Time
+	route      string
+	databases  string // its [databaseHeader]
+	isPage     bool   // It has the [pageHeader].
+	acted      string // its [actedHeader]
+	lateTicket string // its [lateHeader]
 	// form is a hash of the databases, the statements and the number of their values. Requests with
 	// the same form have the same findings until the schema changes.
 	form uint32
@@ -54,8 +56,10 @@ type request struct {
 func (in *request) identify(header http.Header) {
 	in.databases = header.Get(databaseHeader)
 	in.isPage = header.Get(pageHeader) != ""
+	in.acted = header.Get(actedHeader)
+	in.lateTicket = header.Get(lateHeader)
 	values, form := map[string]bool{}, crc32.NewIEEE()
-	_, _ = fmt.Fprint(form, in.databases, in.isPage)
+	_, _ = fmt.Fprint(form, in.databases, in.isPage, in.acted)
 	for _, statement := range in.Statements {
 		count := collectTexts(statement.Params, values)
 		_, _ = fmt.Fprint(form, statement.SQL, count)
@@ -95,9 +99,11 @@ func (p *params) UnmarshalJSON(data []byte) error {
 }
 
 type response struct {
-	Ticket string   `json:"ticket"`
-	Whole  []string `json:"whole"`
-	Timed  []string `json:"timed"`
+	Ticket string `json:"ticket"`
+	// Watch is for a page whose Ticket is paused. It only tells the page that it is out of date.
+	Watch string   `json:"watch,omitempty"`
+	Whole []string `json:"whole"`
+	Timed []string `json:"timed"`
 	// Pending means that a table is not described yet, so that Whole and Timed may lack some.
 	Pending bool `json:"pending,omitempty"`
 }
@@ -115,9 +121,12 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.noteUse()
-	s.counts.tickets.Add(1)
-
 	in.identify(r.Header)
+	if in.lateTicket != "" {
+		rest.Answer(w, s.judgeLate(in))
+		return
+	}
+	s.counts.tickets.Add(1)
 	age := time.Duration(min(*in.AgeMs*float64(time.Millisecond), float64(fullLife)))
 	head := s.clock.ticket(age + time.Since(in.received))
 	head.route = routeID(in.route)
@@ -129,16 +138,25 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 	})
 
 	d := s.draftOf(in)
-	if action := d.firstAction(); in.isPage && action != nil {
-		s.pause(in, *action)
-		rest.Answer(w, response{Ticket: pausedTicket, Whole: []string{}, Timed: []string{}})
+	key, _ := auth.Token(r)
+	if why, hasActed := s.whyPaused(in, d); hasActed {
+		s.notePause(in, why)
+		answer := withoutTicket(pausedTicket)
+		if in.acted == "" { // Otherwise the notice's button would repeat the effect.
+			answer.Watch = d.sealWatch(s.sealer, head, key)
+		}
+		rest.Answer(w, answer)
 		return
 	}
-	key, _ := auth.Token(r)
 	sealed := d.seal(s.sealer, head, key)
 	s.explain(in, d)
 	whole := subjectsOf(slices.Collect(maps.Values(d.whole)))
-	rest.Answer(w, response{sealed, whole, subjectsOf(d.timed), d.isPending})
+	rest.Answer(w, response{Ticket: sealed, Whole: whole, Timed: subjectsOf(d.timed), Pending: d.isPending})
+}
+
+// withoutTicket returns a response that has a word in place of a ticket.
+func withoutTicket(word string) response {
+	return response{Ticket: word, Whole: []string{}, Timed: []string{}}
 }
 
 // tookOf returns the time in the [tookHeader], or zero without one.

@@ -61,6 +61,8 @@ type subscription struct {
 
 	// Set by Begin, and then owned by the matcher.
 	state      state
+	ticket     ticketID
+	isWatcher  bool // Its page has acted, and only waits for news: see watch.go.
 	arrival    arrival
 	took       time.Duration // by the ticket's request
 	hasOwnCost bool          // Its signal costs that time, and not its route's.
@@ -137,6 +139,8 @@ func (sub *subscription) Begin(c wire.Command) error {
 		held:      time.Duration(min(c.HeldMs, uint32(turnLife.Milliseconds()))) * time.Millisecond,
 		travelled: min(max(0, time.Since(time.UnixMicro(t.issuedUnix))), turnLife),
 	}
+	sub.ticket = t.id()
+	sub.isWatcher = t.isWatch
 	s.clock.adopt(&t)
 	sub.since = t.began
 	// The response has all changes up to a signal that the page had before it fetched, including
@@ -159,15 +163,18 @@ func (sub *subscription) signal(now instant) {
 	if sub.service.TellsCauses {
 		changed.Cause = sub.cause.String()
 	}
-	sub.client.Later(sub, func() { sub.client.Finish(sub, changed) }) // A closing connection ends it.
+	sub.finish(changed)
 }
 
-// tellQueued tells the client that the subscription is due, and waits for its turn.
-func (sub *subscription) tellQueued() {
-	sub.knowsQueue = true
+func (sub *subscription) finish(last wire.Reply) {
+	sub.client.Later(sub, func() { sub.client.Finish(sub, last) }) // A closing connection ends it.
+}
+
+// tell sends a message of a type that leaves the subscription open.
+func (sub *subscription) tell(messageType string) {
 	sub.client.Later(sub, func() {
 		if sub.client.Holds(sub) {
-			sub.client.Say(wire.Reply{Type: wire.TypeQueued, For: sub.sid})
+			sub.client.Say(wire.Reply{Type: messageType, For: sub.sid})
 		}
 	})
 }

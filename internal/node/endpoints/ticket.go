@@ -23,6 +23,8 @@ type ticket struct {
 	// ownWrites has what the request itself has written to the tables that it reads. A refetch
 	// writes the same again, so such changes would cause a loop.
 	ownWrites map[row.Name]ownWrite
+	// isWatch means that its subscription is a watcher.
+	isWatch bool
 	// isOfOtherRelease means that a backend key has sealed it in another format. All else is zero.
 	isOfOtherRelease bool
 }
@@ -75,8 +77,8 @@ func (t *ticket) encode() []byte {
 	var w writer
 	w.number(ticketFormat)
 	w.number(uint64(t.issuer))
-	// A node that does not know the time drops these upper bits, and so still reads the ticket.
-	w.number(uint64(t.took/leastCost)<<32 | uint64(t.route))
+	// A node that does not know these upper bits drops them, and so still reads the ticket.
+	w.number(uint64(t.took/leastCost)<<33 | bitOf(t.isWatch)<<32 | uint64(t.route))
 	w.number(uint64(t.issuedUnix))
 	w.number(uint64(t.began))
 	w.number(uint64(t.issued - t.began))
@@ -100,7 +102,7 @@ func (t *ticket) encode() []byte {
 		written := t.ownWrites[name]
 		w.text(name.Schema)
 		w.text(name.Table)
-		w.flag(written.inserts)
+		w.number(bitOf(written.deletes)<<1 | bitOf(written.inserts))
 		w.number(uint64(len(written.columns)))
 		for _, column := range written.columns {
 			w.text(column)
@@ -117,7 +119,8 @@ func decodeTicket(data []byte) ticket {
 	}
 	t := ticket{issuer: uint32(r.number())}
 	tookAndRoute := r.number()
-	t.took = time.Duration(tookAndRoute>>32) * leastCost
+	t.took = time.Duration(tookAndRoute>>33) * leastCost
+	t.isWatch = tookAndRoute>>32&1 == 1
 	t.route = uint32(tookAndRoute)
 	t.issuedUnix = int64(r.number())
 	t.began = instant(r.number())
@@ -128,7 +131,8 @@ func decodeTicket(data []byte) ticket {
 	}
 	for len(r.data) > 0 {
 		name := row.Name{Schema: r.text(), Table: r.text()}
-		written := ownWrite{inserts: r.flag()}
+		kinds := r.number()
+		written := ownWrite{inserts: kinds&1 != 0, deletes: kinds&2 != 0}
 		for range r.count() {
 			written.columns = append(written.columns, r.text())
 		}
@@ -152,12 +156,13 @@ func (w *writer) text(s string) {
 	*w = append(*w, s...)
 }
 
-func (w *writer) flag(isSet bool) {
+func (w *writer) flag(isSet bool) { w.number(bitOf(isSet)) }
+
+func bitOf(isSet bool) uint64 {
 	if isSet {
-		w.number(1)
-	} else {
-		w.number(0)
+		return 1
 	}
+	return 0
 }
 
 // reader returns zero values once it has failed.

@@ -79,6 +79,11 @@ func (c *Config) check() error {
 	if err := errors.Join(checkAPIKeys("auth.api_keys", c.Auth.APIKeys), checkAPIKeys("backend_keys", c.BackendKeys)); err != nil {
 		return err
 	}
+	for _, table := range c.RepeatableWrites {
+		if strings.TrimSpace(table) == "" || strings.Contains(table, "*") {
+			return Errorf("repeatable_writes has %q, want the name of a table, such as page_views", table)
+		}
+	}
 	if !slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level) {
 		return Errorf("log.level is %q, want debug, info, warn or error", c.Log.Level)
 	}

@@ -58,6 +58,8 @@ type Config struct {
 	HTTPConnections int  `koanf:"http_connections" yaml:"http_connections"`
 	HTTPFallback    bool `koanf:"http_fallback" yaml:"http_fallback"`
 
+	RepeatableWrites []string `koanf:"repeatable_writes" yaml:"repeatable_writes"`
+
 	TLS         TLS       `koanf:"tls" yaml:"tls"`
 	Auth        Auth      `koanf:"auth" yaml:"auth"`
 	BackendKeys []Key     `koanf:"backend_keys" yaml:"backend_keys"`
@@ -347,6 +349,7 @@ func (c Config) NodeOptions() node.Options {
 		AllowedOrigins:      c.AllowedOrigins,
 		TrustedProxies:      c.Proxies(),
 		OptionalClaims:      c.Auth.OptionalClaims,
+		RepeatableWrites:    c.RepeatableWrites,
 		Compression:         c.Compression,
 		DisableHTTPFallback: !c.HTTPFallback,
 		Profiling:           c.Profiling,

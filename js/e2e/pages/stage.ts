@@ -40,6 +40,7 @@ export interface Frame {
   readonly head?: string
   readonly lang?: string
   readonly ticket?: string
+  readonly watch?: string
   /** The public URL of Tidewire. */
   readonly url?: string
 }
@@ -47,9 +48,14 @@ export interface Frame {
 let tickets = 0
 
 /** Responds with a page, as an adapter does. */
-export function sendPage(res: Response, body: string, { head = '', lang = 'en', ticket, url = '/' }: Frame = {}): void {
+export function sendPage(
+  res: Response,
+  body: string,
+  { head = '', lang = 'en', ticket, watch, url = '/' }: Frame = {},
+): void {
   const given = ticket ?? `t${++tickets}`
-  const tag = `<meta name="tidewire" content="${given}" data-url="${url}">`
+  const tag = `<meta name="tidewire" content="${given}" data-url="${url}"${watch ? ` data-watch="${watch}"` : ''}>`
+  if (watch) res.set('Tidewire-Watch', watch)
   res.set('Tidewire-Ticket', given).send(`<!doctype html><html lang="${lang}"><head><script src="/_stage.js"></script>
     <title>Page</title>${head}</head><body>${body}</body></html>${tag}`)
 }

@@ -10,23 +10,27 @@ import { adaptDjangoAdmin } from './django-admin.js'
 import { on } from './events.js'
 import { Hand } from './hand.js'
 import { Listeners } from './listeners.js'
-import { LivePage, type Tab } from './live-page.js'
-import { watchReferrers } from './referrer.js'
+import { LivePage, PAUSED, type Tab, type Tickets, ticketsIn } from './live-page.js'
+import { addressNow, watchReferrers } from './referrer.js'
 import { holdSubmissions } from './submission.js'
 import { isVisitorsOwn, tagOf } from './tag.js'
 import { beginWrite, watchWrites } from './writes.js'
 
-const TICKET = 'Tidewire-Ticket'
 const VISIT_MS = 1000
-const ticketInTag = () => tagOf(document.body)?.content
 let url: string | undefined
 let page: LivePage | undefined
 
 const notice = new Notice(() => page?.merge.hasInput() ?? false)
 const tab: Tab = {
+  acted: new Set(),
   notice,
   hand: new Hand(() => notice.explain({ reason: 'moved' })),
   listeners: new Listeners(() => notice.explain({ reason: 'unbound' })),
+}
+
+function ticketsInTag(): Tickets {
+  const tag = tagOf(document.body)
+  return { ticket: tag?.content, watch: tag?.dataset.watch }
 }
 
 /**
@@ -34,27 +38,32 @@ const tab: Tab = {
  * Without an `exact` merge, the copy has the work of the page's scripts, which no second response
  * has. That body is therefore treated as an answer.
  */
-function begin(ticket: string | null | undefined, exact?: Merge): void {
+function begin(tickets: Tickets, exact?: Merge): void {
   const tag = tagOf(document.body)
   url ??= tag?.dataset.url
   page?.stop()
   page = undefined
-  if (!ticket || !url) return
+  if (!tickets.ticket || !url) return
   const mayDial = !isVisitorsOwn(url)
   if (!mayDial) console.warn(`tidewire: this page polls, because ${url} is your own machine; set TIDEWIRE_PUBLIC_URL`)
   page = new LivePage(
     { refresher: refresherAt(url), mayDial },
-    ticket,
+    tickets,
     exact ?? new Merge(document.body, 'answer'),
     tab,
   )
 }
 
+/** Returns the tickets for a page that a library has brought back from its own history. */
+const restored = (tickets: Tickets): Tickets => (tab.acted.has(addressNow()) ? { ...tickets, ticket: PAUSED } : tickets)
+
 function followTurbo(): void {
   let origin: Origin = 'request'
   /** The body that Turbo is about to show, from before its scripts have run. */
   let visit: { readonly body: Element; readonly merge: Merge } | undefined
+  let isSnapshot = false
   on('turbo:visit turbo:before-fetch-response', ({ detail }) => {
+    isSnapshot = !detail.fetchResponse
     if (detail.action === 'restore' || detail.fetchResponse?.redirected) origin = 'answer'
   })
   on('turbo:before-render', ({ detail: { newBody } }) => {
@@ -63,7 +72,8 @@ function followTurbo(): void {
     origin = 'request'
   })
   on('turbo:render', () => {
-    begin(ticketInTag(), visit?.body === document.body ? visit.merge : undefined)
+    const tickets = isSnapshot ? restored(ticketsInTag()) : ticketsInTag()
+    begin(tickets, visit?.body === document.body ? visit.merge : undefined)
     visit = undefined
   })
 }
@@ -77,11 +87,11 @@ function followHtmx(): void {
     if (region !== document.body) page?.merge.leaveAlone(region as Element)
   }
   on('htmx:afterSwap', ({ target, detail }) => {
-    if (detail.target === document.body) begin(detail.xhr?.getResponseHeader(TICKET))
+    if (detail.target === document.body) begin(ticketsIn((name) => detail.xhr?.getResponseHeader(name)))
     else if (detail.requestConfig?.verb === 'get') leaveAlone(target)
   })
   on('htmx:historyRestore', () => {
-    begin('none')
+    begin(restored({ ticket: 'none' }))
     page?.lacksTicket()
   })
 
@@ -92,7 +102,8 @@ function followHtmx(): void {
   on('htmx:before:settle', ({ target, detail }) => fills.has(detail.task) && leaveAlone(target))
   on(
     'htmx:after:swap',
-    ({ detail: { ctx } }) => ctx.target === document.body && begin(ctx.response?.headers.get(TICKET)),
+    ({ detail: { ctx } }) =>
+      ctx.target === document.body && begin(ticketsIn((name) => ctx.response?.headers.get(name))),
   )
 }
 
@@ -105,7 +116,7 @@ function followAddress(): void {
 
 function followLoad(): void {
   if (document.readyState !== 'loading') {
-    begin(ticketInTag())
+    begin(ticketsInTag())
     return
   }
   const stopWatching = watchScripts()
@@ -114,8 +125,8 @@ function followLoad(): void {
     // The user's write may have led here.
     if (origin === 'answer') beginWrite()()
     const changes = stopWatching()
-    const ticket = ticketInTag()
-    begin(ticket, new Merge(document.body, origin, changes))
+    const tickets = ticketsInTag()
+    begin(tickets, new Merge(document.body, origin, changes))
   }
   // This event comes after the parser has ended, and before deferred scripts run.
   document.addEventListener('readystatechange', beginExactly, { once: true })

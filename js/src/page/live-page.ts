@@ -12,8 +12,8 @@ import { addressNow, referrerOfPage } from './referrer.js'
 import { Screen } from './screen.js'
 import { takeTag } from './tag.js'
 
-/** The ticket of a page whose request has written, so that a refresh would repeat an action. */
-const PAUSED = 'paused'
+/** The ticket of a page whose request has acted, so that a refresh would repeat an action. */
+export const PAUSED = 'paused'
 /** An adapter that has given the ticket `none` asks for no other within this time. */
 const ADAPTER_PAUSE_MS = 5000
 const TIMEOUT_MS = 25_000
@@ -25,10 +25,24 @@ const assetsOf = (page: Document): string[] =>
 
 /** What outlasts the visits of a tab. */
 export interface Tab {
+  /** The addresses whose last request has acted. A snapshot of such a page has an older ticket. */
+  readonly acted: Set<string>
   readonly hand: Hand
   readonly listeners: Listeners
   readonly notice: Notice
 }
+
+/** What an adapter gives a page. A paused one may have a `watch` ticket, for its notice. */
+export interface Tickets {
+  readonly ticket: string | null | undefined
+  readonly watch?: string | null | undefined
+}
+
+/** Returns the tickets in the headers of a response. */
+export const ticketsIn = (header: (name: string) => string | null | undefined): Tickets => ({
+  ticket: header('Tidewire-Ticket'),
+  watch: header('Tidewire-Watch'),
+})
 
 /** Where a page gets its signals. */
 export interface Source {
@@ -61,6 +75,7 @@ export class LivePage implements Subject {
 
   readonly #refresher: Refresher
   readonly #mayDial: boolean
+  readonly #acted: Set<string>
   readonly #notice: Notice
   readonly #follower: Follower
   readonly #screen: Screen
@@ -72,11 +87,18 @@ export class LivePage implements Subject {
   #state: RefreshState | undefined
   #isOverdue = false
   #end: End | undefined
+  #stopWatching: (() => void) | undefined
 
-  constructor({ refresher, mayDial }: Source, ticket: string, merge: Merge, { hand, listeners, notice }: Tab) {
+  constructor(
+    { refresher, mayDial }: Source,
+    { ticket, watch }: Tickets,
+    merge: Merge,
+    { acted, hand, listeners, notice }: Tab,
+  ) {
     this.merge = merge
     this.#refresher = refresher
     this.#mayDial = mayDial
+    this.#acted = acted
     this.#notice = notice
     // Any request for a page may have an effect that nobody sees, so even the first check is late.
     this.#follower = new Follower(refresher, this, { isBlind: true, afterNoneMs: ADAPTER_PAUSE_MS })
@@ -88,8 +110,9 @@ export class LivePage implements Subject {
       fail: () => this.#finish('ended', { reason: 'changed' }),
       isShown: () => this.#address === addressNow(),
     })
+    acted.delete(this.#address)
     this.#follower.show()
-    if (ticket === PAUSED) this.#pause(undefined)
+    if (ticket === PAUSED) this.#pause(undefined, watch)
     else this.#follow(ticket, undefined, undefined)
   }
 
@@ -100,6 +123,7 @@ export class LivePage implements Subject {
 
   /** Ends the refreshes, because the browser shows another page. */
   stop(): void {
+    this.#stopWatching?.()
     this.#finish('ended', undefined)
     this.#notice.clear()
     delete document.documentElement.dataset.tidewireState
@@ -163,10 +187,14 @@ export class LivePage implements Subject {
     this.#report()
   }
 
+  onActed(ticket: string): void {
+    this.#pause(this.#screen.offer, ticket)
+  }
+
   #receive({ request, reason, address, startedAt, after }: Refresh): void {
     const { status, responseURL, responseXML: page } = request
     const get = (name: string) => request.getResponseHeader(name)
-    const ticket = get('Tidewire-Ticket')
+    const { ticket, watch } = ticketsIn(get)
     takeTag(page?.body ?? null)
     this.#refresher.observe({ status, headers: { get } })
     if (coverageOf(status) === 'failed') {
@@ -176,7 +204,10 @@ export class LivePage implements Subject {
       this.#finish('ended', { reason: 'unavailable' })
     } else if (ticket === PAUSED) {
       dropScripts(page.body)
-      this.#pause(contentOf(page.body) === contentOf(this.merge.latest) ? this.#screen.offer : { reason: 'changed' })
+      const isSame = contentOf(page.body) === contentOf(this.merge.latest)
+      const offer = isSame ? this.#screen.offer : ({ reason: 'changed' } as const)
+      // The notice's button would send the mail again, or replace the secret.
+      this.#pause(get('Tidewire-Acted') ? undefined : offer, watch)
     } else if (this.#hasNewAssets(page)) {
       this.#finish('ended', { reason: 'deployed' })
     } else {
@@ -194,13 +225,22 @@ export class LivePage implements Subject {
     return assetsOf(page).some((asset) => !known.includes(asset))
   }
 
-  #follow(ticket: string | null, after: string | undefined, data: Outcome['data']): void {
+  #follow(ticket: Tickets['ticket'], after: string | undefined, data: Outcome['data']): void {
     const tickets = ticket && this.#mayDial ? [{ ticket, after }] : []
     this.#follower.ended({ coverage: tickets.length ? 'complete' : 'missing', tickets, data })
   }
 
-  #pause(offer: Offer | undefined): void {
-    console.warn("tidewire: this page is not refreshed, because its request writes; see Tidewire's console")
+  /** Ends the refreshes. With a ticket to watch, the page still offers what others change. */
+  #pause(offer: Offer | undefined, watch: Tickets['watch']): void {
+    console.warn("tidewire: this page is not refreshed, because that would repeat an action; see Tidewire's console")
+    this.#acted.add(this.#address)
+    // This comes first, so that a ticket which the follower has keeps its subscription.
+    if (watch && this.#mayDial) {
+      this.#stopWatching = this.#refresher.signals.wait({ ticket: watch }, (signal) => {
+        const isShown = this.#address === addressNow()
+        if (signal.kind === 'changed' && signal.isNews && isShown) this.#finish('paused', { reason: 'changed' })
+      })
+    }
     this.#finish('paused', offer)
   }
 

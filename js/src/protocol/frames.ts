@@ -83,9 +83,12 @@ export interface TicketFrame {
   readonly hidden?: true | undefined
 }
 
-/** A ticket is due, and waits for its turn. Any frame with its `sid` would end it. */
+/**
+ * A ticket is due and waits for its turn, or its HTML page has acted and must not be fetched again.
+ * Any frame with its `sid` would end it.
+ */
 export interface QueuedFrame {
-  readonly type: 'queued'
+  readonly type: 'queued' | 'paused'
   readonly for: string
 }
 
@@ -93,6 +96,8 @@ export interface QueuedFrame {
 export interface ChangedFrame {
   readonly type: 'changed'
   readonly sid: string
+  /** The page has acted, and another request has certainly changed its rows. */
+  readonly news?: true
   readonly at: string
   /** The table or timer that has caused the signal. Only `tidewire dev` says so. */
   readonly cause?: string
@@ -419,9 +424,7 @@ export interface WireChange {
 
 /** A run of earlier elements, a new element, or an earlier one with a change. */
 export type WireItem =
-  | readonly [start: number, count: number]
-  | { readonly put: unknown }
-  | ({ readonly from: number } & WireChange)
+  readonly [start: number, count: number] | { readonly put: unknown } | ({ readonly from: number } & WireChange)
 
 export type ServerFrame =
   | SnapshotFrame

@@ -64,6 +64,8 @@ export interface Subject {
   onState(state: RefreshState): void
   /** Is told whether a busy backend has kept the data in doubt for 30 s. */
   onOverdue?(isOverdue: boolean): void
+  /** Is told that the request behind a ticket has acted, and must not be repeated. */
+  onActed?(ticket: string): void
 }
 
 /** Tells the developer once why a query is polled. */
@@ -323,6 +325,10 @@ export class Follower {
   }
 
   #signalled(signalled: Ticket, signal: Signal): void {
+    if (signal.kind === 'paused') {
+      this.subject.onActed?.(signalled.ticket)
+      return
+    }
     this.#pace.noteSignal(signal)
     if (signal.kind === 'unavailable') {
       if (!this.#outdated) this.#retry(performance.now(), isNone(signalled) ? this.#afterNoneMs : INTERVAL_MS)

@@ -21,10 +21,11 @@ export interface Ticket {
  * - `changed`: its rows have changed. That ends the wait.
  * - `unavailable`: the server cannot tell whether they do. That ends it too.
  * - `queued`: they may have changed since a time, and `changed` will come at the page's turn.
+ * - `paused`: the request of its HTML page has acted after the response. `changed` may follow.
  */
 export type Signal =
-  | { readonly kind: 'changed'; readonly cause?: string | undefined }
-  | { readonly kind: 'unavailable' }
+  | { readonly kind: 'changed'; readonly cause?: string | undefined; readonly isNews: boolean }
+  | { readonly kind: 'unavailable' | 'paused' }
   | { readonly kind: 'queued'; readonly since: number }
 
 /** What a {@link Link} receives. */
@@ -134,10 +135,10 @@ export class Signals implements Receiver {
   }
 
   onFrame(frame: LinkFrame): void {
-    if (frame.type === 'queued') {
+    if (frame.type === 'queued' || frame.type === 'paused') {
       const now = performance.now()
       const since = now < this.resumedAt ? this.lostAt : now - QUEUED_AFTER_MS
-      for (const listener of this.#waitOf(frame.for)?.listeners ?? []) listener({ kind: 'queued', since })
+      for (const listener of this.#waitOf(frame.for)?.listeners ?? []) listener({ kind: frame.type, since })
       return
     }
     if (frame.type !== 'changed' && frame.type !== 'refused' && frame.type !== 'unsubscribed') return
@@ -149,7 +150,7 @@ export class Signals implements Receiver {
     }
     this.latest = frame.at
     this.namesCauses = frame.cause !== undefined
-    this.#end(wait, { kind: 'changed', cause: frame.cause })
+    this.#end(wait, { kind: 'changed', cause: frame.cause, isNews: frame.news === true })
   }
 
   giveUp(ticket: string): void {

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -107,11 +108,15 @@ func (s *site) native(st statement) statement {
 	return st
 }
 
-func (s *site) request(method, path string, body []byte) (status int, answer []byte) {
+func (s *site) request(method, path string, body []byte, headers ...string) (status int, answer []byte) {
 	s.t.Helper()
 	request, err := http.NewRequestWithContext(s.t.Context(), method, s.URL+path, bytes.NewReader(body))
 	check(s.t, err)
 	request.Header.Set("Authorization", "Bearer "+backendKey)
+	for _, header := range headers {
+		name, value, _ := strings.Cut(header, ": ")
+		request.Header.Set(name, value)
+	}
 	response, err := s.HTTP.Client().Do(request)
 	check(s.t, err)
 	defer func() { _ = response.Body.Close() }()

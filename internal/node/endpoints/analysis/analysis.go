@@ -93,7 +93,8 @@ type Action struct {
 	// Name is zero if the parser cannot tell what is written.
 	Name row.Name
 	// Columns are all that an update or an upsert sets in existing rows. Other writes have none.
-	Columns []string
+	Columns          []string
+	Inserts, Deletes bool
 }
 
 // maxSteps bounds the work for parsing a statement, again for choosing its keys, and again for

@@ -38,7 +38,7 @@ func (a *analyzer) write(ts sqltext.Tokens) {
 	if !ts.Has(0, "delete") {
 		a.Write = &Write{Name: tableName(name), Inserts: isInsert, Columns: assigned(assignments)}
 	}
-	action := Action{Name: tableName(name)}
+	action := Action{Name: tableName(name), Inserts: isInsert, Deletes: ts.Has(0, "delete")}
 	if columns := assigned(assignments); len(columns) == len(assignments.Split(",")) {
 		action.Columns = columns
 	}
