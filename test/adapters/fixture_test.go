@@ -55,8 +55,9 @@ type fixture struct {
 	countsStartUp bool
 	// sessionCookie names the session's cookie. Empty declares that the framework has no sessions.
 	sessionCookie string
-	// savesForJSON declares that only a page's refresh leaves the session alone.
-	savesForJSON bool
+	// readsSessions declares that the adapter can read the session, and seesEffects that it can see
+	// mail and jobs.
+	readsSessions, seesEffects bool
 	// If sessions are in the database, ageSessions is a statement that makes them older but leaves
 	// them valid, and sessionTimes is a query of the column that it changes.
 	ageSessions, sessionTimes string
@@ -125,9 +126,9 @@ func (s *site) createTables() {
 		uuid = "uuid"
 	}
 	s.db.Exec(`CREATE TABLE tasks (id integer PRIMARY KEY, team_id integer NOT NULL, token ` + uuid + `,
-			title varchar(200) NOT NULL, views integer NOT NULL DEFAULT 0, seen_at timestamp);
+			title varchar(200) NOT NULL, views integer NOT NULL DEFAULT 0, last_seen_at timestamp);
 		CREATE TABLE members (id integer PRIMARY KEY, name varchar(200) NOT NULL);
-		CREATE TABLE people (id integer PRIMARY KEY, name varchar(200), last_seen_at timestamp);
+		CREATE TABLE people (id integer PRIMARY KEY, name varchar(200), last_seen_at timestamp, read_at timestamp);
 		CREATE TABLE marks (id integer PRIMARY KEY, n integer);
 		INSERT INTO members VALUES (1, 'a'), (2, 'b');
 		INSERT INTO marks VALUES (1, 0)`)

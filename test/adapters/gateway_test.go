@@ -34,11 +34,11 @@ type statement struct {
 
 // registration is an adapter's request for a ticket, with Tidewire's answer.
 type registration struct {
-	header       http.Header
-	AgeMs        float64 `json:"age_ms"`
-	Statements   []statement
-	Ticket       string
-	Whole, Timed []string
+	header        http.Header
+	AgeMs         float64 `json:"age_ms"`
+	Statements    []statement
+	Ticket, Watch string
+	Whole, Timed  []string
 }
 
 // gateway stands between an adapter and Tidewire. It notes what passes, and imitates failures.
@@ -49,12 +49,13 @@ type gateway struct {
 	mu        sync.Mutex // guards below
 	condition condition
 	issued    map[string]registration // by ticket
+	late      map[string]registration // by the ticket that they take back
 	answer    string
 	failures  []time.Time // when each request for a ticket arrived that was made to fail
 }
 
 func newGateway(t testing.TB, node http.Handler) *gateway {
-	g := &gateway{node: node, condition: healthy, issued: map[string]registration{}}
+	g := &gateway{node: node, condition: healthy, issued: map[string]registration{}, late: map[string]registration{}}
 	g.Server = httptest.NewServer(g)
 	t.Cleanup(g.stop)
 	return g
@@ -128,8 +129,20 @@ func (g *gateway) note(header http.Header, request, answer []byte) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if ticket := header.Get("Tidewire-Late"); ticket != "" {
+		g.late[ticket] = noted
+		return
+	}
 	g.issued[noted.Ticket] = noted
 	g.answer = noted.Ticket
+}
+
+// lateReportOf returns what an adapter has reported after it has given a page a ticket.
+func (g *gateway) lateReportOf(ticket string) (report registration, isKnown bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	report, isKnown = g.late[ticket]
+	return report, isKnown
 }
 
 // registrationOf returns the request for which Tidewire has issued a response's ticket.

@@ -29,7 +29,6 @@ var node = fixture{
 		return slices.Concat([]string{"env", "NODE_ENV=test"}, nodeCommand(t, ""), []string{"test"})
 	},
 	sessionCookie: "connect.sid",
-	savesForJSON:  true,
 	own: []check{
 		{"renewal", renewsOnlyANewKey},
 		{"cookie-session", keepsASessionInACookie},

@@ -37,7 +37,7 @@ func pageOf(titles string) string { return strings.Replace(markedPageOf(titles),
 
 var (
 	scriptTag = regexp.MustCompile(`<script src="([^"]*)` + scriptPath + `"(?: nonce="([^"]*)")?></script>`)
-	metaTag   = regexp.MustCompile(`<meta name="tidewire" content="([^"]*)" data-url="([^"]*)">$`)
+	metaTag   = regexp.MustCompile(`<meta name="tidewire" content="([^"]*)" data-url="([^"]*)"(?: data-watch="([^"]*)")?>$`)
 )
 
 // hasTags checks that a response is a page with the script first in its head and the ticket last,
@@ -147,13 +147,17 @@ func (jar cookieJar) visit(t *testing.T, s *site, path string, headers ...string
 	t.Helper()
 	got := s.once(t, path, append(headers, jar.header())...)
 	equal(t, "the status of "+path, got.StatusCode, http.StatusOK)
+	jar.keep(got)
+	return got
+}
+
+func (jar cookieJar) keep(got response) {
 	for _, cookie := range got.Cookies() {
 		jar[cookie.Name] = cookie.Value
 		if cookie.MaxAge < 0 {
 			delete(jar, cookie.Name)
 		}
 	}
-	return got
 }
 
 func (r response) setsCookie(name string) bool {
@@ -177,11 +181,7 @@ func keepsTheSessionAt(t *testing.T, s *site, path string) {
 		times = func() string { return strings.Join(slices.Sorted(slices.Values(s.db.Column(s.sessionTimes))), ",") }
 	}
 	before := times()
-	headers := []string{refresh, live}
-	if s.savesForJSON {
-		headers = []string{refresh}
-	}
-	for _, header := range headers {
+	for _, header := range []string{refresh, live} {
 		got := jar.visit(t, s, path, header)
 		equal(t, header+" renews the cookie", got.setsCookie(s.sessionCookie), false)
 		equal(t, "the sessions' times after "+header, times(), before)
@@ -201,7 +201,7 @@ func renewsOnlyANewKey(t *testing.T, s *site) {
 	jar.visit(t, s, "/login")
 	renews := func(header string) bool { return jar.visit(t, s, "/own/visit", header).setsCookie(s.sessionCookie) }
 	equal(t, "a refresh renews the cookie", renews(refresh), false)
-	equal(t, "a request for JSON renews the cookie", renews(live), s.savesForJSON)
+	equal(t, "a request for JSON renews the cookie", renews(live), false)
 	before := jar[s.sessionCookie]
 	jar.visit(t, s, "/own/rotate", refresh)
 	equal(t, "the key has changed", jar[s.sessionCookie] != before, true)

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -37,14 +38,23 @@ type play struct {
 	Body string `json:"body"`
 	// Encoding is latin1, utf-16 or gzip, or empty for UTF-8.
 	Encoding string `json:"encoding"`
+	// Route is the first segment of the path, and Query follows that. The default is play.
+	Route string `json:"route"`
+	Query string `json:"query"`
+	// README.md describes the rest.
+	Session    map[string]any `json:"session"`
+	Effect     string         `json:"effect"`
+	Late       []string       `json:"late"`
+	LateEffect string         `json:"lateEffect"`
 }
 
-// vector is one case of spec/vectors/adapters.json. Its play has the path /play/NAME.
+// vector is one case of spec/vectors/adapters.json. Its play has the path /ROUTE/NAME.
 type vector struct {
 	play
 	Name string `json:"name"`
-	// Outage means that Tidewire is down. Earlier is then played while it is still up.
-	Outage  bool  `json:"outage"`
+	// Outage means that Tidewire is down.
+	Outage bool `json:"outage"`
+	// Earlier is played first, by the same browser and while Tidewire is up.
 	Earlier *play `json:"earlier"`
 	Want    struct {
 		// Ticket is "issued" for one from Tidewire, "none" or "paused". Empty means no ticket.
@@ -52,6 +62,12 @@ type vector struct {
 		// Tags means that the body has both tags. Otherwise it must be unchanged.
 		Tags  bool   `json:"tags"`
 		Nonce string `json:"nonce"`
+		// Watch means that a paused page has Tidewire's ticket for its notice.
+		Watch bool `json:"watch"`
+		// Session has what the browser's next request finds in its session.
+		Session map[string]any `json:"session"`
+		// Later is the ticket of the route's next page, which does nothing late.
+		Later string `json:"later"`
 		// Headers has a value or an element of some headers of the response. Empty means none.
 		Headers map[string]string `json:"headers"`
 		// Lacks has an element that a header of the response must not have.
@@ -82,7 +98,7 @@ func passesTheOutage(t *testing.T, s *site) {
 	cases := vectors(t, true)
 	for _, v := range cases {
 		if v.Earlier != nil {
-			s.judged(t, "earlier", *v.Earlier)
+			s.judged(t, "earlier", *v.Earlier, cookieJar{})
 		}
 	}
 	s.gateway.stop()
@@ -95,13 +111,64 @@ func (v vector) check(t *testing.T, s *site) {
 	if testenv.Race && len(v.Statements) > 10 && !v.Outage {
 		t.Skip("with the race detector, the node analyzes 1 MiB for longer than an adapter waits")
 	}
-	name := regexp.MustCompile(`\W+`).ReplaceAllString(v.Name, "-")
-	var got response
-	if v.Outage {
-		got = s.play(t, name, v.play)
-	} else {
-		got = s.judged(t, name, v.play)
+	if v.Session != nil && !s.readsSessions || v.Effect+v.LateEffect != "" && !s.seesEffects {
+		t.Skip("the adapter cannot see that")
 	}
+	name := regexp.MustCompile(`\W+`).ReplaceAllString(v.Name, "-")
+	jar := cookieJar{}
+	switch {
+	case v.Outage:
+		v.checkResponse(t, s, s.play(t, name, v.play, jar))
+	case v.Want.Later != "":
+		v.checkLate(t, s, name)
+	case v.Session != nil:
+		v.checkSession(t, s, name)
+	default:
+		v.checkResponse(t, s, s.judged(t, name, v.play, jar))
+	}
+}
+
+// checkSession repeats the whole case if Tidewire has not answered, since a play changes its
+// session.
+func (v vector) checkSession(t *testing.T, s *site, name string) {
+	var jar cookieJar
+	var got response
+	testenv.Eventually(t, "an answer from Tidewire", func() bool {
+		jar = cookieJar{}
+		s.play(t, "earlier", *v.Earlier, jar)
+		s.gateway.takeAnswer()
+		got = s.play(t, name, v.play, jar)
+		return s.hasAnswer(got)
+	})
+	v.checkResponse(t, s, got)
+	var session map[string]any
+	next := s.play(t, "next", play{Session: map[string]any{}}, jar)
+	must(t, json.Unmarshal([]byte(next.Header.Get("Played-Session")), &session))
+	if !reflect.DeepEqual(session, v.Want.Session) {
+		t.Errorf("the session = %v, want %v", session, v.Want.Session)
+	}
+}
+
+// checkLate plays only once, since the adapter remembers what was late.
+func (v vector) checkLate(t *testing.T, s *site, name string) {
+	s.get(t, "/tasks/team?v=1", live)
+	// On a busy machine, the page may have no ticket to take back.
+	if got := s.play(t, name, v.play, cookieJar{}); got.ticket() != "none" {
+		v.checkResponse(t, s, got)
+		testenv.Eventually(t, "the report", func() bool {
+			report, isKnown := s.gateway.lateReportOf(got.ticket())
+			return isKnown && len(report.Statements) == len(v.Late) && report.header.Get("Tidewire-Acted") == v.LateEffect
+		})
+	}
+	testenv.Eventually(t, "a page that includes what was late", func() bool {
+		later := s.judged(t, name+"-later", play{Route: v.Route}, cookieJar{})
+		sent := s.gateway.registrationOf(t, later)
+		isIncluded := len(sent.Statements) > len(v.Late) && sent.header.Get("Tidewire-Acted") == v.LateEffect
+		return isIncluded && (later.ticket() == "paused") == (v.Want.Later == "paused")
+	})
+}
+
+func (v vector) checkResponse(t *testing.T, s *site, got response) {
 	equal(t, "status", got.StatusCode, cmp.Or(v.Status, http.StatusOK))
 	if v.Want.Tags {
 		equal(t, "nonce", hasTagsAt(t, got, v.bodyWith(scriptMark), ""), v.Want.Nonce)
@@ -121,10 +188,21 @@ func (v vector) check(t *testing.T, s *site) {
 	}
 	if v.Want.Ticket != "issued" {
 		equal(t, "ticket", got.ticket(), v.Want.Ticket)
-		return
+	} else {
+		equal(t, "paused", got.ticket() == "paused", false)
 	}
-	equal(t, "paused", got.ticket() == "paused", false)
-	sent := s.gateway.registrationOf(t, got).header
+	var issued registration
+	if got.ticket() != "" && !v.Outage {
+		issued = s.gateway.registrationOf(t, got)
+	}
+	equal(t, "Tidewire has given a watch", issued.Watch != "", v.Want.Watch)
+	if meta := metaTag.FindStringSubmatch(got.body); v.Want.Tags {
+		equal(t, "data-watch", meta[3], issued.Watch)
+	}
+	if _, isNamed := v.Want.Headers["Tidewire-Watch"]; !isNamed {
+		equal(t, "Tidewire-Watch", got.Header.Get("Tidewire-Watch"), issued.Watch)
+	}
+	sent := issued.header
 	for name, want := range v.Want.SentHeaders {
 		equal(t, name, sent.Get(name), want)
 	}
@@ -134,22 +212,27 @@ func (v vector) check(t *testing.T, s *site) {
 }
 
 // playTemplate matches /play/{name} and /play/:name, with or without percent-encoding.
-var playTemplate = regexp.MustCompile(`^(/|%2F)play(/|%2F)(%7Bname%7D|(:|%3A)name)$`)
+var playTemplate = regexp.MustCompile(`^(/|%2F)(play|late-\d)(/|%2F)(%7Bname%7D|(:|%3A)name)$`)
 
 // judged repeats a play until Tidewire has answered, if the adapter asks it at all. On a busy
 // machine, any request may meet a pause.
-func (s *site) judged(t *testing.T, name string, p play) (got response) {
+func (s *site) judged(t *testing.T, name string, p play, jar cookieJar) (got response) {
 	t.Helper()
 	testenv.Eventually(t, "an answer from Tidewire for "+name, func() bool {
 		s.gateway.takeAnswer()
-		got = s.play(t, name, p)
-		return got.ticket() == "" || got.ticket() == s.gateway.takeAnswer()
+		got = s.play(t, name, p, jar)
+		return s.hasAnswer(got)
 	})
 	return got
 }
 
+// hasAnswer reports whether a response has Tidewire's last answer, or needs none.
+func (s *site) hasAnswer(got response) bool {
+	return got.ticket() == "" || got.ticket() == s.gateway.takeAnswer()
+}
+
 // play has the fixture play a request, and returns the response without its compression.
-func (s *site) play(t *testing.T, name string, p play) response {
+func (s *site) play(t *testing.T, name string, p play, jar cookieJar) response {
 	t.Helper()
 	statements := []string{"SELECT title FROM tasks WHERE team_id = 1"}
 	if p.Statements != nil {
@@ -164,17 +247,26 @@ func (s *site) play(t *testing.T, name string, p play) response {
 	if p.Encoding == "gzip" {
 		body = zipped(t, body)
 	}
-	file, err := json.Marshal(map[string]any{
+	members := map[string]any{
 		"statements": statements, "status": cmp.Or(p.Status, http.StatusOK), "headers": headers, "body": body,
-	})
+		"effect": p.Effect, "late": p.Late, "lateEffect": p.LateEffect,
+	}
+	if p.Session != nil {
+		members["session"] = p.Session
+	}
+	file, err := json.Marshal(members)
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(s.dir, name+".json"), file, 0o600))
 
 	var request []string
+	if len(jar) > 0 {
+		request = append(request, jar.header())
+	}
 	for name, value := range p.Request {
 		request = append(request, name+": "+value)
 	}
-	got := s.once(t, "/play/"+name, request...)
+	got := s.once(t, "/"+cmp.Or(p.Route, "play")+"/"+name+p.Query, request...)
+	jar.keep(got)
 	if p.Encoding == "gzip" {
 		return unzipped(t, got)
 	}
