@@ -66,7 +66,7 @@ func readsLongTags(t *testing.T, s *site) {
 		"<html " + long + "><head>" + scriptMark,
 		"<!doctype html>" + scriptMark + "<p " + long,
 	} {
-		hasTagsAt(t, s.judged(t, "long", play{Body: body}), body, "")
+		hasTagsAt(t, s.judged(t, "long", play{Body: body}, cookieJar{}), body, "")
 	}
 }
 
