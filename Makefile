@@ -38,7 +38,7 @@ MYSQL_STEPS = go-mysql-8.4 go-mysql-8.0 go-mysql-9.6 go-mariadb
 
 .PHONY: ci lint test race neighbours mysql browser faults check format docs web fresh build clean
 .PHONY: deps lint-deps test-deps race-deps server-deps browser-deps orm-deps adapter-deps binary peers nats-server
-.PHONY: go-lint go-cross go-matrix go-adapters-mysql $(GO_STEPS) $(MYSQL_STEPS)
+.PHONY: go-lint go-module go-cross go-matrix go-adapters-mysql $(GO_STEPS) $(MYSQL_STEPS)
 .PHONY: js-build js-bundle js-lint js-test js-server js-package js-native e2e php-lint python-lint ruby-lint
 .PHONY: demo tracker workspace bench speed compare fuzz long soak matrix vuln release release-test
 
@@ -60,7 +60,7 @@ ci:
 lint:
 	@scripts/stage $@ lint-deps format js-build js-lint python-lint ruby-lint fresh go-lint
 test:
-	@scripts/stage $@ test-deps binary go-test js-bundle js-test js-server
+	@scripts/stage $@ test-deps binary go-test go-module js-bundle js-test js-server
 race:
 	@scripts/stage $@ race-deps go-race
 neighbours:
@@ -147,6 +147,10 @@ go-lint:
 	done
 	$(GO) mod verify
 	$(GO) mod tidy -diff
+
+# The adapter for Go is a module of its own.
+go-module:
+	cd endpoints && $(GO) test .
 
 # By default, a program with the race detector sleeps for a second before it exits.
 go-race go-neighbours go-long-race: export GORACE = atexit_sleep_ms=0

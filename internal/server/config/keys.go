@@ -259,8 +259,11 @@ func envValues(getenv func(string) string) (map[string]any, error) {
 // envCluster is short for the one variable that makes a server a node of a cluster.
 const envCluster = "TIDEWIRE_CLUSTER"
 
-// otherEnv are variables of other commands and of tests.
-var otherEnv = []string{"TIDEWIRE_CONFIG", "TIDEWIRE_URL", "TIDEWIRE_KEY", "TIDEWIRE_TOKEN", "TIDEWIRE_CHROMIUM", envCluster}
+// otherEnv are variables of other commands, of adapters and of tests.
+var otherEnv = []string{
+	"TIDEWIRE_CONFIG", "TIDEWIRE_URL", "TIDEWIRE_KEY", "TIDEWIRE_TOKEN", "TIDEWIRE_CHROMIUM", envCluster,
+	"TIDEWIRE_PUBLIC_URL", "TIDEWIRE_ENABLED", "TIDEWIRE_PAGES",
+}
 
 // UnknownEnv returns the variables that have the prefix of Tidewire but set nothing, each with the
 // most similar one that does. known are the variables that the configuration names for secrets.

@@ -79,7 +79,7 @@ export class Tab {
     this.app.get(path, (req, res) => sendPage(res, body(req), frame()))
   }
 
-  /** Lets the application answer all requests for another host, none of which leaves the browser. */
+  /** Lets the application answer all requests for another host, which is never contacted. */
   async serveAs(host: string): Promise<void> {
     await (this.page as Page).route(`http://${host}/**`, async (route) => {
       const response = await route.fetch({ url: this.url + new URL(route.request().url()).pathname })

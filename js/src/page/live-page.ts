@@ -165,7 +165,7 @@ export class LivePage implements Subject {
     request.setRequestHeader('Tidewire-Live', 'page')
     request.setRequestHeader('Accept', 'text/html')
     request.setRequestHeader('Cache-Control', 'no-cache')
-    // No response has this tag. With it, the browser sends no condition that could bring status 304.
+    // No response has this tag, and the browser then adds no condition that could bring status 304.
     request.setRequestHeader('If-None-Match', '"tidewire"')
     request.setRequestHeader('Tidewire-Referer', this.#referrer || 'none')
     request.onloadend = () => {

@@ -36,7 +36,7 @@ export class Pace {
     return this.#periodMs > POLL_MS
   }
 
-  /** The time from the loss of the connection, which all pages share, to this query's first poll. */
+  /** The time from the connection's loss, which all pages share, to this query's first poll. */
   get firstPollMs(): number {
     const latestMs = this.timerMs()
     return latestMs - this.#place * Math.min(this.#spreadMs, latestMs)
