@@ -35,6 +35,8 @@ var laravel = fixture{
 	hasWorkers: true,
 	schema: `CREATE TABLE sessions (id varchar(100) PRIMARY KEY, user_id integer, ip_address varchar(45),
 		user_agent text, payload text NOT NULL, last_activity integer NOT NULL)`,
+	readsSessions: true,
+	seesEffects:   true,
 	countsStartUp: true,
 	sessionCookie: "laravel_session",
 	ageSessions:   "UPDATE sessions SET last_activity = last_activity - 600",
@@ -50,6 +52,13 @@ var laravel = fixture{
 		{"root", keepsLaravelsScriptOnItsOrigin},
 		{"off", keepsTheHelpersWhenOff},
 		{"notes", writesNoNoteTwice},
+		{"web", staysLiveBehindTheDefaultMiddleware},
+		{"monitoring", leavesOutTelescopeAndPulse},
+		{"queue", seesAJobOfAnotherDriver},
+		{"terminate", reportsWhatTerminationDoes},
+		{"flash", func(t *testing.T, s *site) { keepsAddedMessages(t, s, "/laravel") }},
+		{"id", func(t *testing.T, s *site) { savesNewIDs(t, s, "/laravel") }},
+		{"view's session", savesAViewsSessionAsARefresh},
 	},
 }
 
@@ -153,4 +162,61 @@ func writesNoNoteTwice(t *testing.T, s *site) {
 	note, err := os.Stat(notes[0])
 	must(t, err)
 	equal(t, "the note is unchanged", note.ModTime().Equal(past), true)
+}
+
+// The route has the group "web" and throttle. Its sessions and its cache are in the database.
+func staysLiveBehindTheDefaultMiddleware(t *testing.T, s *site) {
+	const path = "/laravel/web?v=13"
+	s.db.Exec(`CREATE TABLE cache (key text PRIMARY KEY, value text NOT NULL, expiration integer NOT NULL)`)
+	jar := cookieJar{}
+	jar.keep(s.get(t, path))
+	s.db.Exec(s.ageSessions)
+	const times = "SELECT sum(last_activity) FROM sessions"
+	before := s.db.Column(times)[0]
+	for _, header := range []string{refresh, view, live} {
+		got := s.get(t, path, header, jar.header())
+		equal(t, "the statements of "+header, len(s.gateway.registrationOf(t, got).Statements), 1)
+		equal(t, header+" is paused", got.ticket() == "paused", false)
+		equal(t, header+" is throttled", got.Header.Get("X-RateLimit-Limit"), "1000")
+		equal(t, header+" renews the cookie", got.setsCookie(s.sessionCookie), false)
+		equal(t, "the sessions' times after "+header, s.db.Column(times)[0], before)
+	}
+	page := s.connect(t)
+	sid := page.watch(path)
+	s.rename(13)
+	equal(t, "the page is signalled", page.isSignalled(sid), true)
+	equal(t, "a load is paused", s.get(t, path, jar.header()).ticket() == "paused", false)
+}
+
+func leavesOutTelescopeAndPulse(t *testing.T, s *site) {
+	equal(t, "statements", len(s.gateway.registrationOf(t, s.get(t, "/laravel/monitored?v=1")).Statements), 1)
+}
+
+// The shared cases use the driver "sync".
+func seesAJobOfAnotherDriver(t *testing.T, s *site) {
+	s.db.Exec(`CREATE TABLE jobs (id serial PRIMARY KEY, queue text, payload text, attempts integer,
+		reserved_at integer, available_at integer, created_at integer)`)
+	equal(t, "Tidewire-Acted", s.get(t, "/laravel/enqueue?v=1").Header.Get("Tidewire-Acted"), "job")
+}
+
+// The first route has a terminable middleware, and the second dispatches a job with afterResponse.
+func reportsWhatTerminationDoes(t *testing.T, s *site) {
+	reportsLateWrite(t, s, "/laravel/terminable?v=1")
+	reportsLateWrite(t, s, "/laravel/after?v=1")
+}
+
+// The route stores the header X-Key in the session.
+func savesAViewsSessionAsARefresh(t *testing.T, s *site) {
+	const first, second = "first-token-0123456789", "second-token-0123456789"
+	for _, c := range []struct{ query, key, want string }{
+		{"", "a filter", first},
+		{"", second, second},
+		{"&shows=1", second, first},
+	} {
+		jar := cookieJar{}
+		jar.visit(t, s, "/laravel/region?v=1", "X-Key: "+first)
+		got := jar.visit(t, s, "/laravel/region?v=1"+c.query, "X-Key: "+c.key, view)
+		equal(t, "the view is paused", got.ticket() == "paused" || got.Header.Get("Tidewire-Acted") != "", false)
+		equal(t, "the key after "+c.key+c.query, jar.visit(t, s, "/laravel/key").body, `["`+c.want+`"]`)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -23,6 +24,8 @@ var rails = fixture{
 	hasWorkers:    true,
 	schema:        "CREATE TABLE visits (id integer PRIMARY KEY)",
 	sessionCookie: "_session",
+	readsSessions: true,
+	seesEffects:   true,
 	own: []check{
 		{"routes", namesRailsRoutes},
 		{"long tags", readsLongTags},
@@ -36,6 +39,10 @@ var rails = fixture{
 		{"times", savesNoSessionForTimes},
 		{"rotation", keepsRotatedTokens},
 		{"csrf", keepsANewCSRFToken},
+		{"captcha", keepsAChallengeValid},
+		{"flash", keepsTheMessagesThatJSONAdds},
+		{"id", savesANewIDInARefresh},
+		{"after reply", reportsAWriteAfterTheReply},
 	},
 }
 
@@ -95,6 +102,7 @@ func timesOtherDatabases(t *testing.T, s *site) {
 
 func pausesAPageThatEnqueues(t *testing.T, s *site) {
 	equal(t, "ticket", s.get(t, "/rails/enqueue?v=1").ticket(), "paused")
+	equal(t, "the effect of a scheduled job", s.get(t, "/rails/schedule?v=1").Header.Get("Tidewire-Acted"), "job")
 }
 
 // The first route has a query with load_async, and the second uses ActionController::Live.
@@ -148,4 +156,58 @@ func keepsANewCSRFToken(t *testing.T, s *site) {
 	jar.visit(t, s, "/login")
 	token := jar.visit(t, s, "/rails/form", refresh).body
 	equal(t, "the token is valid", jar.visit(t, s, "/rails/verify?token="+url.QueryEscape(token)).body, "true")
+}
+
+// The page stores a new random token at each request, and its form sends that back.
+func keepsAChallengeValid(t *testing.T, s *site) {
+	const path = "/rails/captcha?v=1"
+	jar := cookieJar{}
+	jar.visit(t, s, path)
+	loaded := jar.visit(t, s, path)
+	equal(t, "the load is paused", loaded.ticket() == "paused", false)
+	equal(t, "the effect of a refresh", jar.visit(t, s, path, refresh).Header.Get("Tidewire-Acted"), "secret")
+	spinner := regexp.MustCompile(`a1,(\w+)`).FindStringSubmatch(loaded.body)[1]
+	equal(t, "the form is valid", jar.visit(t, s, "/rails/solve?spinner="+spinner).body, "true")
+}
+
+func keepsTheMessagesThatJSONAdds(t *testing.T, s *site) { keepsAddedMessages(t, s, "/rails") }
+
+// keepsAddedMessages checks the routes notify, which adds a flash message, and flashes.
+func keepsAddedMessages(t *testing.T, s *site, prefix string) {
+	for header, want := range map[string]string{live: `["Welcome","Saved"]`, refresh: `["Welcome",null]`} {
+		jar := cookieJar{}
+		jar.visit(t, s, "/login")
+		equal(t, "what "+header+" sees", jar.visit(t, s, prefix+"/notify", header).body, "[null]")
+		equal(t, "the messages after "+header, jar.visit(t, s, prefix+"/flashes").body, want)
+		equal(t, "the messages of a later request", jar.visit(t, s, prefix+"/flashes").body, "[null,null]")
+	}
+}
+
+func savesANewIDInARefresh(t *testing.T, s *site) { savesNewIDs(t, s, "/rails") }
+
+// savesNewIDs checks the routes renew, which keeps the session's values, and logout.
+func savesNewIDs(t *testing.T, s *site, prefix string) {
+	for route, want := range map[string]string{"/renew": `["Welcome",null]`, "/logout": "[null,null]"} {
+		jar := cookieJar{}
+		jar.visit(t, s, "/login")
+		equal(t, route+" sets the cookie", jar.visit(t, s, prefix+route+"?v=1", refresh).setsCookie(s.sessionCookie), true)
+		equal(t, "the messages after "+route, jar.visit(t, s, prefix+"/flashes").body, want)
+	}
+}
+
+func reportsAWriteAfterTheReply(t *testing.T, s *site) {
+	reportsLateWrite(t, s, "/rails/after_reply?v=12")
+}
+
+// reportsLateWrite checks a page that counts its view after its response.
+func reportsLateWrite(t *testing.T, s *site, path string) {
+	t.Helper()
+	// On a busy machine, the page may have no ticket to take back.
+	if ticket := s.once(t, path).ticket(); ticket != "none" {
+		testenv.Eventually(t, "the report of "+path, func() bool {
+			_, isKnown := s.gateway.lateReportOf(ticket)
+			return isKnown
+		})
+	}
+	testenv.Eventually(t, "a pause of "+path, func() bool { return s.once(t, path, refresh).ticket() == "paused" })
 }

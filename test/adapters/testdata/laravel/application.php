@@ -27,10 +27,42 @@ class Member
     }
 }
 
+/** Counts a view after the response. */
+class CountsViews
+{
+    public function handle(Request $request, Closure $next): mixed
+    {
+        return $next($request);
+    }
+
+    public function terminate(): void
+    {
+        app('db')->table('tasks')->where('id', 12)->increment('views');
+    }
+}
+
+class Reminder implements Illuminate\Contracts\Queue\ShouldQueue
+{
+    use Illuminate\Bus\Queueable;
+
+    public function handle(): void
+    {
+    }
+}
+
 class FixtureKernel extends Illuminate\Foundation\Http\Kernel
 {
     protected $bootstrappers = [Bootstrap\HandleExceptions::class, Bootstrap\RegisterFacades::class, Bootstrap\BootProviders::class];
     protected $middleware = [Member::class];
+    protected $middlewareGroups = ['web' => [
+        Illuminate\Cookie\Middleware\EncryptCookies::class,
+        Illuminate\Cookie\Middleware\AddQueuedCookiesToResponse::class,
+        Illuminate\Session\Middleware\StartSession::class,
+        Illuminate\View\Middleware\ShareErrorsFromSession::class,
+        Illuminate\Foundation\Http\Middleware\VerifyCsrfToken::class,
+        Illuminate\Routing\Middleware\SubstituteBindings::class,
+    ]];
+    protected $routeMiddleware = ['throttle' => Illuminate\Routing\Middleware\ThrottleRequests::class];
 }
 
 $app = new Application(getenv('FIXTURE_DIR'));
@@ -38,7 +70,7 @@ $app->instance('env', getenv('APP_ENV') ?: 'production');
 $app->instance('config', new Illuminate\Config\Repository(require __DIR__.'/settings.php'));
 $app->singleton(Kernel::class, FixtureKernel::class);
 $app->singleton(ExceptionHandler::class, Illuminate\Foundation\Exceptions\Handler::class);
-foreach (['Auth', 'Cache', 'Cookie', 'Database', 'Filesystem', 'Session', 'Translation', 'View'] as $name) {
+foreach (['Auth', 'Bus', 'Cache', 'Cookie', 'Database', 'Encryption', 'Filesystem', 'Mail', 'Queue', 'Session', 'Translation', 'View'] as $name) {
     $app->register("Illuminate\\$name\\{$name}ServiceProvider");
 }
 $app->register(Illuminate\Hashing\HashServiceProvider::class);

@@ -2,7 +2,7 @@
 
 use Illuminate\Http\Request;
 use Illuminate\Session\Middleware\StartSession;
-use Illuminate\Support\Facades\{DB, Route};
+use Illuminate\Support\Facades\{DB, Mail, Route};
 
 $team = fn () => DB::table('tasks')->where('team_id', (int) request('v'));
 $read = fn () => $team()->pluck('title')->all();
@@ -17,15 +17,38 @@ $many = function () {
     return [];
 };
 
-Route::get('/play/{name}', function (Request $request, string $name) {
-    $play = json_decode(file_get_contents(base_path("$name.json")), true);
-    foreach ($play['statements'] as $sql) {
+$perform = function (array $statements, string $effect): void {
+    foreach ($statements as $sql) {
         DB::statement($sql);
     }
+    match ($effect) {
+        'mail' => Mail::raw('Welcome', fn ($message) => $message->to('b@example.com')),
+        'job' => dispatch(new Reminder),
+        '' => null,
+    };
+};
+$play = function (Request $request, string $name) use ($perform) {
+    $play = json_decode(file_get_contents(base_path("$name.json")), true);
+    $perform($play['statements'], $play['effect']);
+    app()->terminating(fn () => $perform($play['late'], $play['lateEffect']));
     $headers = $play['headers'] + ['Played-Referer' => $request->header('Referer', 'none')];
+    $response = response(base64_decode($play['body']), $play['status'], $headers);
+    if (! isset($play['session'])) {
+        return $response;
+    }
 
-    return response(base64_decode($play['body']), $play['status'], $headers);
-});
+    return app(StartSession::class)->handle($request, function () use ($play, $response) {
+        $before = array_filter(session()->all(), fn (string $key) => str_starts_with($key, 'play_'), ARRAY_FILTER_USE_KEY);
+        foreach ($play['session'] as $key => $value) {
+            $value === null ? session()->forget($key) : session()->put($key, $value);
+        }
+
+        return $response->header('Played-Session', json_encode((object) $before));
+    });
+};
+foreach (['play', 'late-1', 'late-2', 'late-3'] as $route) {
+    Route::get("/$route/{name}", $play);
+}
 
 Route::get('/tasks/team', fn () => $json($read()));
 Route::get('/tasks/token', fn () => $json(DB::table('tasks')->where('token', request('v'))->pluck('title')));
@@ -66,7 +89,7 @@ Route::get('/page/gzip', function (Request $request) use ($page, $html, $read) {
     return $acceptsGzip ? response(gzencode($html($read())))->header('Content-Encoding', 'gzip') : $page();
 });
 Route::get('/page/etag', fn (Request $request) => tap($page()->setEtag('v1'))->isNotModified($request));
-Route::get('/page/seen', fn () => tap($page(), fn () => $team()->update(['seen_at' => now()])));
+Route::get('/page/seen', fn () => tap($page(), fn () => $team()->update(['last_seen_at' => now()])));
 
 Route::middleware(StartSession::class)->group(function () use ($html, $read) {
     Route::get('/login', fn () => session()->flash('status', 'Welcome'));
@@ -92,3 +115,30 @@ Route::get('/page/with/{name}', function (string $name) use ($html, $read, $mark
 Route::get('/inertia/props', fn () => ['tasks' => $read(), 'tidewire' => Tidewire\Tidewire::ticket()]);
 Route::get('/inertia/status', fn () => response('', (int) request('v'), ['X-Inertia' => 'true', 'X-Inertia-Location' => '/']));
 Route::post('/livewire/update', fn () => [$read(), Tidewire\Tidewire::ticket()])->name('livewire.update');
+
+Route::get('/laravel/web', fn () => $html([...$read(), csrf_token()]))->middleware(['web', 'throttle:1000,1']);
+Route::get('/laravel/terminable', $page)->middleware(CountsViews::class);
+Route::get('/laravel/after', fn () => tap($page(), fn () => dispatch(new Reminder)->afterResponse()));
+Route::get('/laravel/enqueue', fn () => tap($page(), fn () => dispatch(new Reminder)->onConnection('database')));
+Route::get('/laravel/monitored', function () use ($page) {
+    $connection = DB::connection('monitoring');
+    foreach (['telescope_entries', 'pulse_aggregates'] as $table) {
+        $connection->getPdo()->exec("CREATE TABLE app_$table (id integer)");
+        $connection->table($table)->insert(['id' => 1]);
+        $connection->table($table)->where('id', 1)->delete();
+    }
+
+    return $page();
+});
+Route::prefix('laravel')->middleware(StartSession::class)->group(function () use ($html, $page, $read) {
+    Route::get('/notify', fn () => tap([session('status')], fn () => session()->flash('alert', 'Saved')));
+    Route::get('/flashes', fn () => [session('status'), session('alert')]);
+    Route::get('/renew', fn () => tap($page(), fn () => session()->migrate(true)));
+    Route::get('/logout', fn () => tap($page(), fn () => session()->invalidate()));
+    Route::get('/key', fn () => [session('key')]);
+    Route::get('/region', function () use ($html, $read) {
+        session(['key' => request()->header('X-Key')]);
+
+        return $html([...$read(), request('shows') ? session('key') : '', '<ul data-tidewire="'.Tidewire\Tidewire::ticket().'"></ul>']);
+    });
+});

@@ -6,6 +6,8 @@ require 'logger'
 require 'rails'
 require 'active_record/railtie'
 require 'action_controller/railtie'
+require 'action_mailer/railtie'
+require 'active_job/railtie'
 require_relative '../../../../ruby/lib/tidewire'
 
 $stdout.sync = true
@@ -33,6 +35,8 @@ class Fixture < Rails::Application
   config.logger = Logger.new($stdout, level: :warn)
   config.log_level = :warn
   config.active_record.async_query_executor = :global_thread_pool if Rails::VERSION::MAJOR >= 7
+  config.action_mailer.delivery_method = :test
+  config.active_job.queue_adapter = :test
   config.session_store :cookie_store, key: '_session', expire_after: 3600
   config.content_security_policy_nonce_generator = ->(_request) { SecureRandom.base64(16) }
   config.middleware.insert_before 0, Rack::Deflater, if: ->(env, *) { env['PATH_INFO'] == '/page/gzip' }
@@ -58,7 +62,7 @@ Fixture.routes.draw do
   %w[many plain].each { |name| get "/#{name}", to: "tasks##{name}" }
   %w[plain gzip etag seen].each { |name| get "/page/#{name}", to: "pages##{name}" }
   TrapsController.public_instance_methods(false).each { |name| get "/rails/#{name}", to: "traps##{name}" }
-  get '/play/:name', to: Play
+  %w[play late-1 late-2 late-3].each { |route| get "/#{route}/:name", to: Play }
   get '/status', to: 'tasks#with_status'
   get '/stream', to: 'streams#events'
   get '/login', to: 'pages#login'

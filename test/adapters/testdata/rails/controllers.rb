@@ -22,9 +22,24 @@ module Play
   def self.call(env)
     request = ActionDispatch::Request.new(env)
     play = JSON.parse(Rails.root.join("#{request.params[:name]}.json").read)
-    play['statements'].each { |sql| Task.connection.execute(sql) }
+    perform(play['statements'], play['effect'])
     headers = play['headers'].merge('Played-Referer' => request.referer || 'none')
-    Rack::Response.new([play['body'].unpack1('m')], play['status'], headers).finish
+    headers['Played-Session'] = exchange(request.session, play['session']) if play['session']
+    status, headers, body = Rack::Response.new([play['body'].unpack1('m')], play['status'], headers).finish
+    [status, headers, Rack::BodyProxy.new(body) { perform(play['late'], play['lateEffect']) }]
+  end
+
+  def self.perform(statements, effect)
+    statements.each { |sql| Task.connection.execute(sql) }
+    Notices.welcome.deliver_now if effect == 'mail'
+    Reminder.perform_later if effect == 'job'
+  end
+
+  # Changes a session, and returns what it had as JSON.
+  def self.exchange(session, changes)
+    before = session.to_hash.select { |key, _| key.start_with?('play_') }.to_json
+    changes.each { |key, value| value.nil? ? session.delete(key) : session[key] = value }
+    before
   end
 end
 
@@ -86,7 +101,7 @@ class PagesController < ApplicationController
   end
 
   def seen
-    tasks.update_all(seen_at: Time.current)
+    tasks.update_all(last_seen_at: Time.current)
     show
   end
 
@@ -145,6 +160,41 @@ class TrapsController < ApplicationController
     session[:token] = params[:to] if params[:to]
     cookies[:remember] = params[:remember] if params[:remember]
     render json: [session[:token], flash[:notice]]
+  end
+
+  # This form works as that of invisible_captcha.
+  def captcha
+    session[:spinner] = SecureRandom.hex
+    show page([*titles, session[:spinner]])
+  end
+
+  def solve = render(json: params[:spinner] == session[:spinner])
+
+  def notify
+    flash[:alert] = 'Saved'
+    render json: [flash[:notice]]
+  end
+
+  def flashes = render(json: [flash[:notice], flash[:alert]])
+
+  def renew
+    request.session_options[:renew] = true
+    show
+  end
+
+  def logout
+    reset_session
+    show
+  end
+
+  def schedule
+    Reminder.set(wait: 60).perform_later
+    show
+  end
+
+  def after_reply
+    request.env['rack.after_reply'] << -> { Rails.application.executor.wrap { tasks.update_all('views = views + 1') } }
+    show
   end
 
   def form = render(plain: form_authenticity_token)

@@ -3,6 +3,16 @@
 class Task < ActiveRecord::Base; end
 class Member < ActiveRecord::Base; end
 
+# Reminder is a job that does nothing.
+class Reminder < ActiveJob::Base
+  def perform; end
+end
+
+# Notices sends mail to the sink for tests.
+class Notices < ActionMailer::Base
+  def welcome = mail(from: 'a@example.com', to: 'b@example.com', body: 'Welcome')
+end
+
 # Elsewhere is the base of the models in a second database.
 class Elsewhere < ActiveRecord::Base
   self.abstract_class = true
