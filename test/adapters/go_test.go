@@ -3,6 +3,7 @@
 package adapters_test
 
 import (
+	"fmt"
 	"os/exec"
 	"testing"
 )
@@ -26,18 +27,15 @@ func goFixture(args ...string) fixture {
 		sessionCookie: "session",
 		own: []check{
 			{"stray", pollsBesideAReadWithoutContext},
+			{"stray writes", pausesForItsOwnWriteWithoutContext},
+			{"worker", staysLiveBesideAWorker},
 			{"renewal", renewsOnlyANewKey},
 			{"cookie-session", keepsASessionInACookie},
 		},
 	}
 }
 
-func TestGo(t *testing.T) {
-	f := goFixture()
-	f.own = append(f.own, check{"stray-write", pausesBesideAWriteWithoutContext})
-	conform(t, f)
-}
-
+func TestGo(t *testing.T)         { conform(t, goFixture()) }
 func TestGoPgx(t *testing.T)      { conform(t, goFixture("pgx")) }
 func BenchmarkGo(b *testing.B)    { measure(b, goFixture()) }
 func BenchmarkGoPgx(b *testing.B) { measure(b, goFixture("pgx")) }
@@ -49,6 +47,20 @@ func pollsBesideAReadWithoutContext(t *testing.T, s *site) {
 	equal(t, "the times that the log names the read", s.logged(t, `statement="SELECT title FROM tasks`), 1)
 }
 
-func pausesBesideAWriteWithoutContext(t *testing.T, s *site) {
-	equal(t, "ticket", s.get(t, "/page/stray-write?v=9").ticket(), "paused")
+func pausesForItsOwnWriteWithoutContext(t *testing.T, s *site) {
+	for path, statement := range map[string]string{"/stray/exec?v=9": "UPDATE tasks", "/stray/returning": "INSERT INTO members"} {
+		for i, isPaused := range []bool{false, false, true, true, true} {
+			equal(t, fmt.Sprintf("request %d of %s is paused", i+1, path), s.once(t, path).ticket() == "paused", isPaused)
+		}
+		equal(t, "the times that the log names "+statement, s.logged(t, `statement="`+statement), 1)
+	}
+}
+
+func staysLiveBesideAWorker(t *testing.T, s *site) {
+	s = s.another(t, "FIXTURE_WORKER=1")
+	for range 6 {
+		sent := s.gateway.registrationOf(t, s.get(t, "/stray/worker?v=1"))
+		equal(t, "paused", sent.Ticket == "paused", false)
+		equal(t, "the statements", len(sent.Statements), 1)
+	}
 }

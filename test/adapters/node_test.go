@@ -4,6 +4,7 @@ package adapters_test
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -29,11 +30,13 @@ var node = fixture{
 		return slices.Concat([]string{"env", "NODE_ENV=test"}, nodeCommand(t, ""), []string{"test"})
 	},
 	sessionCookie: "connect.sid",
+	readsSessions: true,
 	own: []check{
 		{"renewal", renewsOnlyANewKey},
 		{"cookie-session", keepsASessionInACookie},
 		{"store", touchesNoStoredSession},
-		{"token", savesANewToken},
+		{"other sessions", appliesTheRulesToOtherSessions},
+		{"flash", keepsTheFlashMessagesOfJSON},
 		{"slow store", waitsForASlowStore},
 	},
 }
@@ -52,8 +55,10 @@ func touchesNoStoredSession(t *testing.T, s *site) {
 	}
 	before := stored()
 	equal(t, "the store has an expiry", strings.Contains(before, "expires"), true)
-	jar.visit(t, s, "/own/visit", refresh)
-	equal(t, "the stored session", stored(), before)
+	for _, header := range []string{refresh, live} {
+		jar.visit(t, s, "/own/visit", header)
+		equal(t, "the stored session after "+header, stored(), before)
+	}
 }
 
 // express-session sends the last byte of a page only when the session has been saved.
@@ -61,12 +66,39 @@ func waitsForASlowStore(t *testing.T, s *site) {
 	hasTags(t, s.get(t, "/slow-store?v=1"), "<!doctype html><html><head></head><body></body></html>")
 }
 
-// A refresh may bring the first form that a session has seen, and with it a CSRF secret.
-func savesANewToken(t *testing.T, s *site) {
-	for login, path := range map[string]string{"/login": "/own/token", "/cookie/login": "/cookie/token"} {
+// appliesTheRulesToOtherSessions repeats the cases of sessions in other arrangements.
+func appliesTheRulesToOtherSessions(t *testing.T, s *site) {
+	for _, c := range []struct{ session, compression string }{
+		{"cookie", ""}, {"cookie", "inside"}, {"slow", ""}, {"slow", "inside"}, {"store", "outside"},
+	} {
+		t.Run(c.session+"-"+c.compression, func(t *testing.T) {
+			other := s.another(t, "FIXTURE_SESSION="+c.session, "FIXTURE_COMPRESSION="+c.compression)
+			for _, v := range vectors(t, false) {
+				if v.Session == nil {
+					continue
+				}
+				if c.compression != "" {
+					v.Encoding = "gzip"
+					headers := map[string]string{"Accept-Encoding": "gzip"}
+					maps.Copy(headers, v.Request)
+					v.Request = headers
+				}
+				t.Run(v.Name, func(t *testing.T) { v.check(t, other) })
+			}
+		})
+	}
+}
+
+func keepsTheFlashMessagesOfJSON(t *testing.T, s *site) {
+	for _, c := range []struct{ login, notify, page string }{
+		{"/login", "/own/notify", "/page/flash?v=1"},
+		{"/cookie/login", "/cookie/notify", "/cookie/flash?v=1"},
+	} {
 		jar := cookieJar{}
-		jar.visit(t, s, login)
-		jar.visit(t, s, path+"?v=first", refresh)
-		equal(t, "the token of "+path, jar.visit(t, s, path+"?v=second").body, "first")
+		jar.visit(t, s, c.login)
+		for _, header := range []string{refresh, live} {
+			equal(t, "the messages that "+header+" sees", jar.visit(t, s, c.notify, header).body, "[]")
+		}
+		equal(t, c.page+" has both messages", strings.Contains(jar.visit(t, s, c.page).body, "<p>Welcome,Added</p>"), true)
 	}
 }

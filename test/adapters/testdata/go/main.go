@@ -33,7 +33,10 @@ func main() {
 
 func newHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /play/{name}", servePlay)
+	for _, route := range []string{"play", "late-1", "late-2", "late-3"} {
+		mux.HandleFunc("GET /"+route+"/{name}", servePlay)
+	}
+	handleStrays(mux)
 	mux.HandleFunc("/tasks/{by}", serveTasks)
 	mux.HandleFunc("/many", serveMany)
 	mux.HandleFunc("/skipped/many", serveMany)
@@ -69,6 +72,7 @@ func writeJSON(w http.ResponseWriter, titles []string) {
 func servePlay(w http.ResponseWriter, r *http.Request) {
 	var play struct {
 		Statements []string
+		Late       []string
 		Status     int
 		Headers    map[string]string
 		Body       []byte
@@ -84,6 +88,13 @@ func servePlay(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Played-Referer", cmp.Or(r.Referer(), "none"))
 	w.WriteHeader(play.Status)
 	_, _ = w.Write(play.Body)
+	if len(play.Late) > 0 {
+		context.AfterFunc(r.Context(), func() {
+			for _, sql := range play.Late {
+				db.verbatim(context.WithoutCancel(r.Context()), sql)
+			}
+		})
+	}
 }
 
 func serveTasks(w http.ResponseWriter, r *http.Request) {
@@ -137,7 +148,7 @@ func serveStream(w http.ResponseWriter, r *http.Request) {
 // servePage names no type for most pages, as is usual with html/template.
 func servePage(w http.ResponseWriter, r *http.Request) {
 	ctx, team, header := r.Context(), number(r.FormValue("v")), w.Header()
-	if kind := r.PathValue("kind"); kind == "stray" || kind == "stray-write" {
+	if r.PathValue("kind") == "stray" {
 		ctx = context.Background()
 	}
 	titles := strings.Join(db.query(ctx, byTeam, team), ",")
@@ -158,10 +169,8 @@ func servePage(w http.ResponseWriter, r *http.Request) {
 		header.Set("ETag", `"v1"`)
 		http.ServeContent(w, r, "page.html", time.Time{}, strings.NewReader(body))
 		return
-	case "stray-write":
-		db.exec(ctx, "UPDATE tasks SET views = views + 1 WHERE team_id = ?", team)
 	case "seen":
-		db.exec(ctx, "UPDATE tasks SET seen_at = ? WHERE team_id = ?", time.Now(), team)
+		db.exec(ctx, "UPDATE tasks SET last_seen_at = ? WHERE team_id = ?", time.Now(), team)
 	case "job":
 		db.query(endpoints.Untraced(context.Background()), "SELECT name FROM members")
 	}

@@ -1,7 +1,8 @@
 // The fixture of Node: Express, with pg, mysql2 or node:sqlite.
 import { readFile } from 'node:fs/promises'
 import { DatabaseSync } from 'node:sqlite'
-import { gzipSync } from 'node:zlib'
+import { gunzipSync, gzipSync } from 'node:zlib'
+import compression from 'compression'
 import flash from 'connect-flash'
 import cookieSession from 'cookie-session'
 import express from 'express'
@@ -11,6 +12,8 @@ import pg from 'pg'
 import { liveEndpoints } from '../../../../js/dist/endpoints/index.js'
 
 const { DATABASE_URL, FIXTURE_DIR, FIXTURE_ROOT, PORT } = process.env
+// These choose the session of the plays, and whether compression is `inside` or `outside` the adapter.
+const { FIXTURE_SESSION = 'store', FIXTURE_COMPRESSION } = process.env
 const live = liveEndpoints({ pages: true, skip: ['/skipped'], cachedPages: ['/play/listed'] })
 
 /** Returns a function that runs a statement with `$1`, `$2` and so on, and returns its rows. */
@@ -46,7 +49,9 @@ const READS = {
 const PAGE_HEADERS = { plain: { 'Cache-Control': 'private, max-age=60' }, etag: { ETag: '"v1"' } }
 
 const app = express()
+if (FIXTURE_COMPRESSION === 'outside') app.use(compression({ threshold: 0 }))
 app.use(live.middleware)
+if (FIXTURE_COMPRESSION === 'inside') app.use(compression({ threshold: 0 }))
 app.use(async (request, _response, next) => {
   const member = request.get('X-Member')
   if (member) await query('SELECT name FROM members WHERE id = $1', [Number(member)])
@@ -58,8 +63,9 @@ const store = new session.MemoryStore()
 const [secret, maxAge] = ['the secret of the fixture', 3_600_000]
 const inStore = session({ store, secret, cookie: { maxAge }, rolling: true, resave: false, saveUninitialized: false })
 app.use(['/login', '/page/flash', '/own'], inStore, flash())
-app.use('/cookie', cookieSession({ name: 'in-cookie', secret, maxAge }), flash(), (request, _response, next) => {
-  request.session.seenAt = performance.now()
+const inCookie = cookieSession({ name: 'in-cookie', secret, maxAge })
+app.use('/cookie', inCookie, flash(), (request, _response, next) => {
+  request.session.seenAt = Date.now()
   next()
 })
 
@@ -79,7 +85,8 @@ class SlowStore extends session.MemoryStore {
     setTimeout(() => super.set(...args), 150)
   }
 }
-app.get('/slow-store', session({ store: new SlowStore(), secret, resave: false, saveUninitialized: true }), async (request, response) => {
+const inSlowStore = session({ store: new SlowStore(), secret, resave: true, saveUninitialized: true })
+app.get('/slow-store', inSlowStore, async (request, response) => {
   await read(request.query.v)
   response.send('<!doctype html><html><head></head><body></body></html>')
 })
@@ -88,17 +95,38 @@ app.get('/own/visit', (_request, response) => response.end())
 app.get('/own/rotate', (request, response) => request.session.regenerate(() => response.end()))
 app.get('/expiries', (_request, response) => store.all((_error, sessions) => response.json(sessions)))
 
-app.get(['/own/token', '/cookie/token'], (request, response) => {
-  request.session.token ??= request.query.v
-  response.send(request.session.token)
+app.get(['/own/notify', '/cookie/notify'], (request, response) => {
+  const seen = request.flash('info')
+  request.flash('info', 'Added')
+  response.json(seen)
 })
 
-app.get('/play/:name', async (request, response) => {
+async function playSession(request, response, changes) {
+  const middleware = { store: inStore, slow: inSlowStore, cookie: inCookie }[FIXTURE_SESSION]
+  await new Promise((resolve) => middleware(request, response, resolve))
+  const played = Object.entries(request.session).filter(([key]) => key.startsWith('play_'))
+  response.set('Played-Session', JSON.stringify(Object.fromEntries(played)))
+  for (const [key, value] of Object.entries(changes)) {
+    if (value === null) delete request.session[key]
+    else request.session[key] = value
+  }
+}
+
+async function servePlay(request, response) {
   const play = JSON.parse(await readFile(`${FIXTURE_DIR}/${request.params.name}.json`, 'utf8'))
+  if (play.session) await playSession(request, response, play.session)
   for (const sql of play.statements ?? []) await query(sql, [])
-  response.writeHead(play.status, { ...play.headers, 'Played-Referer': request.get('Referer') ?? 'none' })
-  response.end(Buffer.from(play.body ?? '', 'base64'))
-})
+  response.on('finish', async () => {
+    for (const sql of play.late) await query(sql, [])
+  })
+  const headers = { ...play.headers, 'Played-Referer': request.get('Referer') ?? 'none' }
+  const body = Buffer.from(play.body ?? '', 'base64')
+  // The middleware compresses such a play anew. express-session splits only a body of known length.
+  const sent = FIXTURE_COMPRESSION && request.get('Accept-Encoding') ? gunzipSync(body) : body
+  if (play.session) response.status(play.status).set(headers).send(sent)
+  else response.writeHead(play.status, headers).end(sent)
+}
+for (const route of ['play', 'late-1', 'late-2', 'late-3']) app.get(`/${route}/:name`, servePlay)
 
 app.get('/tasks/:by', async (request, response) => {
   response.set('CDN-Cache-Control', 'max-age=60').json(await READS[request.params.by](request.query.v))
@@ -127,7 +155,7 @@ app.get('/stream', async (request, response) => {
 app.all(['/page/:kind', '/skipped/page'], async (request, response) => {
   const { kind } = request.params
   const list = `<p>${await read(request.query.v)}</p>`
-  if (kind === 'seen') await query('UPDATE tasks SET seen_at = CURRENT_TIMESTAMP WHERE team_id = $1', [Number(request.query.v)])
+  if (kind === 'seen') await query('UPDATE tasks SET last_seen_at = CURRENT_TIMESTAMP WHERE team_id = $1', [Number(request.query.v)])
   const body = `<!doctype html><html><head><title>Café</title></head><body>${list}</body></html>`
   response.type('html').set(PAGE_HEADERS[kind] ?? {})
   if (kind === 'gzip' && request.get('Accept-Encoding')?.includes('gzip')) {
