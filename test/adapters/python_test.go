@@ -61,6 +61,8 @@ func djangoUnder(server func(testing.TB, string) []string) fixture {
 				session_data text NOT NULL, expire_date timestamptz NOT NULL);
 			CREATE TABLE c (cache_key varchar(255) PRIMARY KEY, value text NOT NULL, expires timestamptz NOT NULL)`,
 		sessionCookie: "sessionid",
+		readsSessions: true,
+		seesEffects:   true,
 		ageSessions:   "UPDATE django_session SET expire_date = expire_date - interval '1 hour'",
 		sessionTimes:  "SELECT expire_date FROM django_session",
 		own: []check{
@@ -84,12 +86,14 @@ var (
 		hasWorkers:    true,
 		lacksMariaDB:  true,
 		sessionCookie: "session",
+		readsSessions: true,
 		own:           []check{{"other database", timesAnotherDatabase}},
 	}
 	fastAPIAsync = fixture{
 		command:       uvicorn("ASYNC=1", "fastapi_app:app"),
 		testClient:    testOf("fastapi_app"),
 		sessionCookie: "session",
+		readsSessions: true,
 		onlyPostgres:  true,
 	}
 )

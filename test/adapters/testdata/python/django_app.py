@@ -45,6 +45,8 @@ settings.configure(
     CSRF_USE_SESSIONS=bool(os.environ.get("ASGI")),
     MESSAGE_STORAGE="django.contrib.messages.storage."
     + ("session.SessionStorage" if os.environ.get("ASGI") else "fallback.FallbackStorage"),
+    EMAIL_BACKEND="django.core.mail.backends.dummy.EmailBackend",
+    TASKS={"default": {"BACKEND": "django.tasks.backends.dummy.DummyBackend"}},
     TIDEWIRE_SKIP=["/skipped"],
     TIDEWIRE_CACHED_PAGES=["/play/listed"],
     LOGGING={
@@ -58,10 +60,12 @@ django.setup()
 from django.contrib import messages
 from django.core.asgi import get_asgi_application
 from django.core.cache import cache
+from django.core.mail import send_mail
 from django.core.wsgi import get_wsgi_application
 from django.db import connection, models, transaction
 from django.http import HttpResponse, JsonResponse, StreamingHttpResponse
 from django.middleware.csrf import get_token
+from django.tasks import task
 from django.test import Client
 from django.test.utils import setup_test_environment
 from django.urls import path
@@ -76,7 +80,7 @@ class Task(models.Model):
     token = models.UUIDField()
     title = models.CharField(max_length=200)
     views = models.IntegerField()
-    seen_at = models.DateTimeField()
+    last_seen_at = models.DateTimeField()
 
     class Meta:
         app_label = "fixture"
@@ -151,12 +155,31 @@ def stream(request):
     return StreamingHttpResponse(content, content_type="text/event-stream")
 
 
-def play(request, name):
-    statements, body, code, headers = pages.play(name, request)
-    with connection.cursor() as cursor:
-        for sql in statements:
+@task
+def job():
+    pass
+
+
+def act(statements, effect):
+    for sql in statements:
+        with connection.cursor() as cursor:
             cursor.execute(sql)
-    return HttpResponse(body, status=code, headers=headers)
+    if effect == "mail":
+        send_mail("Subject", "Text", None, ["ann@example.com"])
+    elif effect == "job":
+        job.enqueue()
+
+
+def play(request, name):
+    found = pages.play(name, request)
+
+    class Response(HttpResponse):
+        def close(self):
+            act(found["late"], found["lateEffect"])
+            super().close()
+
+    act(found["statements"], found["effect"])
+    return Response(found["body"], status=found["status"], headers=found["headers"])
 
 
 @csrf_exempt
@@ -164,7 +187,7 @@ def play(request, name):
 def page(request, kind="plain"):
     found = titles(of_team(request))
     if kind == "seen":
-        of_team(request).update(seen_at=timezone.now())
+        of_team(request).update(last_seen_at=timezone.now())
     elif kind == "flash":
         found = [str(message) for message in messages.get_messages(request)]
     body, headers = pages.render(kind, found)
@@ -213,7 +236,7 @@ def count_many(request):
 
 
 async def async_page(request):
-    found = [task.title async for task in of_team(request)]
+    found = [one.title async for one in of_team(request)]
     body, headers = pages.render("plain", found)
     return HttpResponse(body, headers=headers)
 
@@ -224,7 +247,7 @@ urlpatterns = [
     path("plain", lambda request: JsonResponse([], safe=False)),
     path("status", status),
     path("stream", stream),
-    path("play/<str:name>", play),
+    *(path(f"{route}/<str:name>", play) for route in ("play", "late-1", "late-2", "late-3")),
     path("page/<str:kind>", page),
     path("skipped/page", page),
     path("skipped/many", many),

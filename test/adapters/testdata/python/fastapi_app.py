@@ -2,10 +2,11 @@
 
 import asyncio
 import os
+import time
 from datetime import datetime
 from uuid import UUID
 
-from fastapi import FastAPI, Request, Response
+from fastapi import BackgroundTasks, Depends, FastAPI, Request, Response
 from fastapi.responses import JSONResponse, StreamingResponse
 from sqlalchemy import create_engine, make_url, select, text, update
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
@@ -39,7 +40,7 @@ class Task(Base):
     token: Mapped[UUID]
     title: Mapped[str]
     views: Mapped[int]
-    seen_at: Mapped[datetime]
+    last_seen_at: Mapped[datetime]
 
 
 async def run(statement, **params):
@@ -74,7 +75,7 @@ async def member(request, call_next):
         statement = text("SELECT name FROM members WHERE id = :id")
         await run(statement, id=int(request.headers["X-Member"]))
     if request.session:
-        request.session["requests"] = request.session.get("requests", 0) + 1
+        request.session["active_at"] = time.time()
     return await call_next(request)
 
 
@@ -127,12 +128,39 @@ async def stream(v: int):
     return StreamingResponse(events(), media_type="text/event-stream")
 
 
-@app.get("/play/{name}")
-async def play(request: Request, name: str):
-    statements, body, code, headers = pages.play(name, request)
+async def run_late(statements):
     for sql in statements:
+        # The middleware `member` lets this go on while the response is still on its way out.
+        await asyncio.sleep(0.1)
         await run(sql)
-    return Response(body, code, headers)
+
+
+async def statements_at_exit():
+    statements = []
+    yield statements
+    await run_late(statements)
+
+
+@app.get("/play/{name}")
+@app.get("/late-2/{name}")
+@app.get("/late-3/{name}")
+async def play(request: Request, name: str, background: BackgroundTasks):
+    found = pages.play(name, request)
+    background.add_task(run_late, found["late"])
+    return await respond(found)
+
+
+@app.get("/late-1/{name}")
+async def play_with_exit(request: Request, name: str, at_exit=Depends(statements_at_exit)):
+    found = pages.play(name, request)
+    at_exit.extend(found["late"])
+    return await respond(found)
+
+
+async def respond(found):
+    for sql in found["statements"]:
+        await run(sql)
+    return Response(found["body"], found["status"], found["headers"])
 
 
 @app.api_route("/page/{kind}", methods=["GET", "POST"])
@@ -140,7 +168,7 @@ async def play(request: Request, name: str):
 async def page(request: Request, v: int, kind: str = "plain"):
     found = await read(v)
     if kind == "seen":
-        await run(update(Task).where(Task.team_id == v).values(seen_at=datetime.now()))
+        await run(update(Task).where(Task.team_id == v).values(last_seen_at=datetime.now()))
     elif kind == "flash":
         found = request.session.pop("flash", [])
     body, headers = pages.render(kind, found)

@@ -21,7 +21,17 @@ def render(kind, titles):
 
 
 def play(name, request):
-    """Returns the statements of a play, and the body, status and headers of its response."""
+    """Returns a play with its body as bytes and all its headers, and changes the session for it."""
     found = json.loads(Path(os.environ["FIXTURE_DIR"], f"{name}.json").read_bytes())
-    headers = {**found["headers"], "Played-Referer": request.headers.get("Referer", "none")}
-    return found["statements"], base64.b64decode(found["body"]), found["status"], headers
+    found["body"] = base64.b64decode(found["body"])
+    found["headers"]["Played-Referer"] = request.headers.get("Referer", "none")
+    if "session" in found:
+        session = request.session
+        played = {key: value for key, value in session.items() if key.startswith("play_")}
+        found["headers"]["Played-Session"] = json.dumps(played)
+        for key, value in found["session"].items():
+            if value is None:
+                session.pop(key, None)
+            else:
+                session[key] = value
+    return found
