@@ -37,6 +37,9 @@ var (
 	// Lookups bounds the snapshot and the lookups for a batch of changes, which delay all signals
 	// to live endpoints.
 	Lookups = &Deadline{usual: 2 * time.Second}
+	// Descriptions bounds how long the ticket of a paused page waits for tables that are new to the
+	// node. Adapters wait for 250 ms.
+	Descriptions = &Deadline{usual: 120 * time.Millisecond}
 	// Transfer bounds how long a frame is sent in parts although some of its rows may be revoked.
 	Transfer = &Deadline{usual: 10 * time.Minute}
 )

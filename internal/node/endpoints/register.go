@@ -143,7 +143,7 @@ func (s *Service) Register(w http.ResponseWriter, r *http.Request) {
 		s.notePause(in, why)
 		answer := withoutTicket(pausedTicket)
 		if in.acted == "" { // Otherwise the notice's button would repeat the effect.
-			answer.Watch = d.sealWatch(s.sealer, head, key)
+			answer.Watch = s.describedDraft(r.Context(), in, d).sealWatch(s.sealer, head, key)
 		}
 		rest.Answer(w, answer)
 		return

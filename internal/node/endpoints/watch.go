@@ -1,9 +1,13 @@
 package endpoints
 
 import (
+	"context"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/tidewire/tidewire/internal/base/backoff"
+	"github.com/tidewire/tidewire/internal/base/timing"
 	"github.com/tidewire/tidewire/internal/db/feed"
 	"github.com/tidewire/tidewire/internal/db/row"
 	"github.com/tidewire/tidewire/internal/node/endpoints/analysis"
@@ -19,6 +23,23 @@ import (
 // canBeWatched reports whether the changes that some writes make can be told from others.
 func canBeWatched(actions []analysis.Action) bool {
 	return !slices.ContainsFunc(actions, func(a analysis.Action) bool { return !a.Inserts && !a.Deletes && a.Columns == nil })
+}
+
+// describedDraft returns a request's draft, after a short wait if its tables are new to the node. A
+// live page would ask again for their keys, but a paused page gets only this one ticket.
+func (s *Service) describedDraft(ctx context.Context, in *request, d *draft) *draft {
+	const pollTime = 5 * time.Millisecond
+	if d.life > pendingLife { // No table is pending, or an earlier request has waited in vain.
+		return d
+	}
+	ctx, cancel := context.WithDeadline(ctx, in.received.Add(timing.Descriptions.Duration()))
+	defer cancel()
+	for d.isPending && backoff.Sleep(ctx, pollTime) {
+		if s.tables.current() != d.schema {
+			d = s.draftOf(in)
+		}
+	}
+	return d
 }
 
 // sealWatch returns the ticket for a watcher, or an empty text if that could never be signalled.

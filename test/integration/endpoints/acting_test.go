@@ -11,15 +11,17 @@ import (
 	"github.com/tidewire/tidewire/wire"
 )
 
+const inboxSchema = `CREATE TABLE notices (id integer PRIMARY KEY, owner integer, title varchar(50), views integer,
+		read_at timestamp NULL, last_seen_at timestamp NULL, updated_at timestamp NULL);
+	CREATE INDEX notices_owner ON notices (owner);
+	CREATE TABLE plans (id integer PRIMARY KEY);
+	CREATE TABLE sessions (id integer PRIMARY KEY, payload varchar(50));
+	INSERT INTO notices (id, owner, title, views) VALUES (1, 1, 'a', 0), (2, 2, 'b', 0);
+	INSERT INTO sessions VALUES (1, 'a')`
+
 // openInbox returns a page beside notices of two owners.
 func openInbox(t *testing.T, db *app.Database) *page {
-	db.Exec(`CREATE TABLE notices (id integer PRIMARY KEY, owner integer, title varchar(50), views integer,
-			read_at timestamp NULL, last_seen_at timestamp NULL, updated_at timestamp NULL);
-		CREATE INDEX notices_owner ON notices (owner);
-		CREATE TABLE plans (id integer PRIMARY KEY);
-		CREATE TABLE sessions (id integer PRIMARY KEY, payload varchar(50));
-		INSERT INTO notices (id, owner, title, views) VALUES (1, 1, 'a', 0), (2, 2, 'b', 0);
-		INSERT INTO sessions VALUES (1, 'a')`)
+	db.Exec(inboxSchema)
 	if db.Kind == app.Postgres {
 		db.Exec("ALTER TABLE notices REPLICA IDENTITY FULL")
 	}
@@ -79,6 +81,15 @@ func TestAPageThatHasWrittenHearsOnlyOfOtherKindsOfChanges(t *testing.T) {
 			p.send(map[string]any{"type": "unsubscribe", "sid": sid})
 		}
 	})
+}
+
+func TestTheFirstPageOfATableGetsAWatch(t *testing.T) {
+	t.Parallel()
+	db := app.NewDatabase(t, app.SQLite)
+	db.Exec(inboxSchema)
+	if answer := start(t, db, app.OpenOptions{}).issuePage([]string{countView}); answer.Watch == "" {
+		t.Errorf("the page gets %+v", answer)
+	}
 }
 
 func TestOnlyATimeOfActivityKeepsAPageLive(t *testing.T) {

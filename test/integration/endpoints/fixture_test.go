@@ -31,6 +31,7 @@ import (
 
 func TestMain(m *testing.M) {
 	timing.Lookups.Extend(testenv.Patience / 4) // A late lookup would signal everybody.
+	timing.Descriptions.Extend(testenv.Patience / 4)
 	os.Exit(testenv.M{M: m}.Run())
 }
 
