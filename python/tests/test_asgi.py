@@ -1,11 +1,13 @@
 import gzip
+import json
 import unittest
+from base64 import b64encode
 from unittest.mock import patch
 
 from fastapi import FastAPI
 
 from tidewire import ASGIMiddleware
-from tidewire._client import Client
+from tidewire._client import Answer, Client
 from tidewire._exchange import SCRIPT
 from tidewire._recording import current
 
@@ -15,7 +17,7 @@ HTML = (b"content-type", b"text/html")
 
 class ASGITest(unittest.IsolatedAsyncioTestCase):
     def setUp(self):
-        self.ticket = self.enterContext(patch.object(Client, "ticket", return_value="t"))
+        self.ask = self.enterContext(patch.object(Client, "ask", return_value=Answer("t")))
 
     async def serve(self, headers, parts, ends=True, path="/", root=""):
         """Returns the headers and the body that leave the middleware, for a response in parts."""
@@ -68,13 +70,39 @@ class ASGITest(unittest.IsolatedAsyncioTestCase):
         ]:
             with self.subTest(path):
                 await self.get(app, path=path, root_path="/a", headers=[(b"tidewire-live", b"1")])
-                self.assertEqual(self.ticket.call_args.args[1], want)
+                self.assertEqual(self.ask.call_args.args[1], want)
 
     async def test_cookies_keep_their_own_lines(self):
         cookies = [(b"set-cookie", b"a=1"), (b"set-cookie", b"b=2")]
         headers, body = await self.serve([HTML, (b"content-length", b"13"), *cookies], [PAGE])
         self.assertEqual([pair for pair in headers if pair[0] == b"set-cookie"], cookies)
         self.assertIn((b"content-length", str(len(body)).encode()), headers)
+
+    async def test_a_refresh_sets_only_a_session_that_is_saved(self):
+        def cookie(session):
+            return b64encode(json.dumps(session).encode()) + b".time.signature"
+
+        async def app(scope, receive, send):
+            await send({"type": "http.response.start", "status": 200, "headers": lines})
+            await send({"type": "http.response.body", "more_body": is_stream})
+
+        for old, new, is_saved in [
+            (cookie({"step": 1}), cookie({"step": 2}), False),
+            (cookie({"step": 1}), cookie({"step": 1, "csrf": "a"}), True),
+            (cookie({"step": 1}), b"null", True),
+            (cookie({"flash": ["Saved"]}), b"null", False),
+            (b"", cookie({"step": 1}), True),
+            (b"\xff", cookie({"step": 1}), True),
+            (b"opaque-1", b"opaque-2", True),
+        ]:
+            others = [(b"set-cookie", b"a=1"), (b"set-cookie", b"my_session=2")]
+            lines = [(b"set-cookie", b"session=" + new + b"; path=/"), *others]
+            sent = [(b"tidewire-live", b"page"), (b"cookie", b"a=0; session=" + old)]
+            for is_stream in [False, True]:
+                with self.subTest(old=old, new=new, is_stream=is_stream):
+                    headers, _ = await self.get(app, path="/", headers=sent)
+                    cookies = [pair for pair in headers if pair[0] == b"set-cookie"]
+                    self.assertEqual(cookies, lines if is_saved else others)
 
     async def test_streams_and_files_pass_before_they_end(self):
         compressed = gzip.compress(PAGE)

@@ -38,7 +38,7 @@ class ClientTest(unittest.TestCase):
         self.client = Client(self.settings)
 
     def ticket(self):
-        return self.client.ticket(Recording(), Route("/", is_template=True), is_page=False)
+        return self.client.ask(Recording(), Route("/", is_template=True), is_page=False).ticket
 
     def test_a_connection_is_used_again_but_not_by_a_forked_process(self):
         first = self.ticket()
@@ -54,7 +54,15 @@ class ClientTest(unittest.TestCase):
         self.assertNotIn("none", [self.ticket() for _ in range(3)])
 
     def test_a_wrong_answer_gives_none(self):
-        for answer in [b"<html>", b"[]", b"{}", b'{"ticket":1}', b'{"ticket":"\\"><"}']:
+        for answer in [
+            b"<html>",
+            b"[]",
+            b"{}",
+            b'{"ticket":1}',
+            b'{"ticket":""}',
+            b'{"ticket":"\\"><"}',
+            b'{"ticket":"paused","watch":"\\"><"}',
+        ]:
             self.server.answer = answer
             self.client = Client(self.settings)
             with self.subTest(answer), self.assertLogs("tidewire") as logs:

@@ -9,6 +9,7 @@ from ._exchange import SCRIPT, SCRIPT_HEADERS, SCRIPT_PATH, Adapter, Exchange, R
 from ._page import MAX_PAGE_BYTES
 from ._recording import current
 from ._settings import Settings
+from ._starlette_session import keeps_cookie
 
 Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
@@ -24,8 +25,8 @@ class ASGIMiddleware:
     `url`, `key`, `public_url` and `enabled` default to TIDEWIRE_URL, TIDEWIRE_KEY,
     TIDEWIRE_PUBLIC_URL and TIDEWIRE_ENABLED. Unless it is enabled, the middleware leaves the
     requests of Starlette's TestClient alone. `skip` lists prefixes of paths to leave alone, and
-    `cached_pages` lists prefixes of pages that are live although shared caches may keep them. A
-    refresh never changes `session_cookie`.
+    `cached_pages` lists prefixes of pages that are live although shared caches may keep them.
+    `session_cookie` names the cookie of Starlette's SessionMiddleware.
     """
 
     def __init__(
@@ -68,22 +69,24 @@ class ASGIMiddleware:
             return await self._app(scope, receive, send)
 
         headers = _decode(scope["headers"])
-        exchange = Exchange(self._adapter, headers.get, root, path)
+        query = scope.get("query_string", b"").decode(errors="replace")
+        exchange = Exchange(self._adapter, headers.get, root, path, query)
         scope["headers"] = _change(scope["headers"], exchange.request_changes())
-        if exchange.is_live and f"{self._session_cookie}=" in headers.get("cookie", ""):
-            send = _without_cookie(send, self._session_cookie)
+        response = _Response(exchange, scope, send, self._session_cookie)
         token = current.set(exchange.recording)
         try:
-            await self._app(scope, receive, _Response(exchange, scope, send).send)
+            await self._app(scope, receive, response.send)
         finally:
             current.reset(token)
+            exchange.recording.end()
 
 
 class _Response:
     """Holds a response back until it is complete, unless it needs no ticket or is a stream."""
 
-    def __init__(self, exchange: Exchange, scope: Scope, send: Send) -> None:
+    def __init__(self, exchange: Exchange, scope: Scope, send: Send, session_cookie: str) -> None:
         self._exchange = exchange
+        self._session_prefix = f"{session_cookie}=".encode()
         self._scope = scope
         self._root = scope.get("root_path", "")  # Each Mount adds to this while it routes.
         self._send = send
@@ -95,7 +98,9 @@ class _Response:
             message["headers"] = list(message.get("headers", ()))
             self._reply = Reply(message["status"], _decode(message["headers"]))
             self._held = [message]
-            if self._is_file() or not self._exchange.needs_body(self._reply):
+            changes_session = any(map(self._sets_session, message["headers"]))
+            needs_body = self._exchange.needs_body(self._reply, changes_session=changes_session)
+            if self._is_file() or not needs_body:
                 await self._let_pass()
         elif not self._held:
             await self._send(message)
@@ -124,7 +129,10 @@ class _Response:
     async def _let_pass(self) -> None:
         start, *parts = self._held
         self._held = []
+        if self._exchange.kind != "load":
+            self._settle_session(start)
         self._exchange.let_pass(self._reply)
+        self._exchange.recording.end()
         for message in (_start_of(start, self._reply), *parts):
             await self._send(message)
 
@@ -132,10 +140,29 @@ class _Response:
         start, *parts = self._held
         self._held = []
         self._reply.body = b"".join(part.get("body", b"") for part in parts)
-        route = _route_of(self._scope, self._root)
-        await asyncio.to_thread(self._exchange.finish, self._reply, route)
+        await asyncio.to_thread(self._complete, start)
         await self._send(_start_of(start, self._reply))
         await self._send({"type": "http.response.body", "body": self._reply.body})
+
+    def _complete(self, start: Message) -> None:
+        self._settle_session(start)
+        self._exchange.finish(self._reply, _route_of(self._scope, self._root))
+
+    def _sets_session(self, header: tuple[bytes, bytes]) -> bool:
+        name, value = header
+        return name.lower() == b"set-cookie" and value.startswith(self._session_prefix)
+
+    def _settle_session(self, start: Message) -> None:
+        """Judges the session's cookie, and removes it from the response unless it is saved."""
+        lines = [header[1] for header in start["headers"] if self._sets_session(header)]
+        if not lines:
+            return
+        sent = b";".join(value for name, value in self._scope["headers"] if name == b"cookie")
+        old = _cookie_in(sent, self._session_prefix)
+        new = _cookie_in(lines[-1], self._session_prefix)
+        if not keeps_cookie(self._exchange, self._reply, old, new):
+            start["headers"] = [pair for pair in start["headers"] if not self._sets_session(pair)]
+            self._reply.headers = _decode(start["headers"])
 
 
 def _route_of(scope: Scope, root: str) -> Route:
@@ -151,20 +178,11 @@ def _route_of(scope: Scope, root: str) -> Route:
     return Route(mounts + route.path_format, is_template=True)
 
 
-def _without_cookie(send: Send, name: str) -> Send:
-    """Returns a `send` that does not set a cookie. Starlette keeps the whole session in one."""
-    prefix = f"{name}=".encode()
-
-    async def send_without(message: Message) -> None:
-        if message["type"] == "http.response.start":
-            message["headers"] = [
-                (header, value)
-                for header, value in message["headers"]
-                if not (header.lower() == b"set-cookie" and value.startswith(prefix))
-            ]
-        await send(message)
-
-    return send_without
+def _cookie_in(header: bytes, prefix: bytes) -> str:
+    """Returns the last value after a prefix such as `session=`, as Starlette does, or nothing."""
+    pairs = [pair.strip() for pair in header.split(b";")]
+    values = [pair.removeprefix(prefix) for pair in pairs if pair.startswith(prefix)]
+    return values[-1].decode("latin-1") if values else ""
 
 
 def _decode(raw: RawHeaders) -> dict[str, str]:

@@ -24,12 +24,21 @@ MAX_WAITED_SECONDS = 1.25
 MAX_IDLE_CONNECTIONS = 32
 MAX_ROUTE = 300
 
+_TICKET = re.compile(r"[A-Za-z0-9_-]*")
+
 
 class Route(NamedTuple):
     """The name of a request in Tidewire's console: a template such as /tasks/{pk}/, or the path."""
 
     name: str
     is_template: bool
+
+
+class Answer(NamedTuple):
+    """A ticket. A page that is paused for its writes may have a second one, for its notice."""
+
+    ticket: str
+    watch: str = ""
 
 
 class _UnusableError(Exception):
@@ -73,10 +82,15 @@ class Client:
         self._slow_waits = _SlowWaits()
         self._logged: set[str] = set()
 
-    def ticket(self, recording: Recording, route: Route, *, is_page: bool) -> str:
-        """Returns the ticket for some statements, or "none" after any failure."""
+    def ask(
+        self, recording: Recording, route: Route, *, is_page: bool, late_for: str = ""
+    ) -> Answer:
+        """Returns the answer for a recording, whose ticket is "none" after any failure.
+
+        With `late_for`, the call reports what has followed the page with that ticket.
+        """
         if time.monotonic() < self._paused_until:
-            return NO_TICKET
+            return Answer(NO_TICKET)
         headers = {
             "Authorization": f"Bearer {self._key}",
             "Content-Type": "application/json",
@@ -86,6 +100,10 @@ class Client:
             headers["Tidewire-Template"] = "1"
         if is_page:
             headers["Tidewire-Page"] = "1"
+        if is_page and recording.effect:
+            headers["Tidewire-Acted"] = recording.effect
+        if late_for:
+            headers["Tidewire-Late"] = late_for
         if recording.mysql_database:
             headers["Tidewire-Database"] = quote(recording.mysql_database)
         statements = ",".join(recording.statements)
@@ -96,15 +114,16 @@ class Client:
         age_ms = math.ceil((deadline - recording.began) * 1000)
         body = f'{{"age_ms":{age_ms},"statements":[{statements}]}}'.encode()
         try:
-            ticket: str = json.loads(self._call(body, headers, deadline))["ticket"]
-            if not re.fullmatch(r"[A-Za-z0-9_-]+", ticket):
+            members = json.loads(self._call(body, headers, deadline))
+            answer = Answer(members["ticket"], members.get("watch", ""))
+            if not answer.ticket or not all(_TICKET.fullmatch(ticket) for ticket in answer):
                 raise ValueError("the answer has no valid ticket")
             self._slow_waits.add(now, time.monotonic())
         except _FAILURES as error:
             self._paused_until = time.monotonic() + PAUSE_SECONDS
             self._log_failure(error)
-            return NO_TICKET
-        return ticket
+            return Answer(NO_TICKET)
+        return answer
 
     def _call(self, body: bytes, headers: dict[str, str], until: float) -> bytes:
         """Sends a request, and returns the body of a timely response with status 200."""

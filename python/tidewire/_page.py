@@ -29,11 +29,14 @@ class Page:
     offset: int
     is_gzip: bool
 
-    def with_tags(self, script_url: str, nonce: str, ticket: str, public_url: str) -> bytes:
+    def with_tags(
+        self, script_url: str, nonce: str, ticket: str, public_url: str, watch: str = ""
+    ) -> bytes:
         """Returns the body with the tags, compressed as it was before."""
         attribute = f' nonce="{nonce}"' if nonce else ""
         script = f'<script src="{html.escape(script_url)}"{attribute}></script>'
-        meta = f'<meta name="tidewire" content="{ticket}" data-url="{html.escape(public_url)}">'
+        data = f'data-url="{html.escape(public_url)}"' + (f' data-watch="{watch}"' if watch else "")
+        meta = f'<meta name="tidewire" content="{ticket}" {data}>'
         before, after = self.markup[: self.offset], self.markup[self.offset :]
         body = b"".join((before, _ascii(script), after, _ascii(meta)))
         return _compress(body) if self.is_gzip else body

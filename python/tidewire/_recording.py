@@ -3,11 +3,13 @@
 import json
 import math
 import re
+import threading
 import time
+from collections.abc import Callable
 from contextvars import ContextVar
 from datetime import date
 from functools import lru_cache
-from typing import Any
+from typing import Any, Literal, NamedTuple
 from uuid import UUID
 
 MAX_BYTES = 1_000_000
@@ -28,15 +30,36 @@ _WRITE = re.compile(
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
+class Write(NamedTuple):
+    """A statement that is plainly a write, as SQL and as JSON with its parameters."""
+
+    sql: str
+    text: str
+
+
+type Effect = Literal["mail", "job", "secret"]
+type Action = Write | Effect
+
+# Tidewire never allows this, whatever it says of the real SQL.
+_CALL = Write("CALL", UNKNOWN_WRITE)
+
+
 class Recording:
-    """The different statements of one request, as JSON."""
+    """The different statements of one request as JSON, and its effect. Threads may share this."""
 
     def __init__(self) -> None:
         self.began = time.monotonic()
-        self.statements: dict[str, None] = {}  # A dictionary keeps their order.
         self.mysql_database = ""
+
+        self._lock = threading.Lock()  # Guards the fields below, until `seal` makes them final.
+        self.statements: dict[str, None] = {}  # A dictionary keeps their order.
         self.writes: set[str] = set()  # The SQL of the statements that are plainly writes.
+        self.effect: Effect | None = None
         self._bytes = 0
+        self._on_late: Callable[[Action], None] | None = None
+
+    def is_empty(self) -> bool:
+        return not self.statements and not self.effect
 
     def add(self, sql: object, params: Any, style: str) -> None:
         """Adds a statement with its parameters, or with `...` if those are unknown.
@@ -46,26 +69,64 @@ class Recording:
         """
         if not isinstance(sql, str):
             return self.add_unknown(sql)
+        is_write = _WRITE.match(sql)
+        if self._on_late and not is_write:
+            return
         try:
             text = _to_json(sql, params, style)
         except (LookupError, TypeError, ValueError):
             return self.add_unknown(sql)  # If the statement is wrong, the driver says why.
-        if text in self.statements:
-            return
-        self._bytes += len(text) + len(",")
-        if self._bytes > MAX_BYTES:
-            return self.add_unknown(sql)
-        self.statements[text] = None
-        if _WRITE.match(sql):
-            self.writes.add(sql)
+        if not is_write:
+            self._add_read(text)
+        else:
+            self.act(Write(sql, text) if len(text) < MAX_BYTES else _CALL)
 
     def add_unknown(self, sql: object) -> None:
         """Adds a statement that Tidewire cannot follow, such as one of another database."""
         if isinstance(sql, str) and _WRITE.match(sql):
-            self.statements[UNKNOWN_WRITE] = None
-            self.writes.add("CALL")  # Tidewire never allows this, whatever it says of the real SQL.
+            self.act(_CALL)
         else:
-            self.statements[UNKNOWN_STATEMENT] = None
+            self._add_read(UNKNOWN_STATEMENT)
+
+    def act(self, action: Action) -> None:
+        """Adds a write or an effect."""
+        with self._lock:
+            on_late = self._on_late
+            if on_late is None:
+                self._act_locked(action)
+        if on_late:
+            on_late(action)
+
+    def seal(self, on_late: Callable[[Action], None]) -> None:
+        """Makes the recording final. Later reads are dropped, and later actions go to `on_late`."""
+        with self._lock:
+            self._on_late = on_late
+
+    def end(self) -> None:
+        """Drops all that follows, as from a worker that has inherited the request's context."""
+        self.seal(lambda _: None)
+
+    def _add_read(self, text: str) -> None:
+        with self._lock:
+            if self._on_late is None and not self._keep_locked(text):
+                self.statements[UNKNOWN_STATEMENT] = None
+
+    def _act_locked(self, action: Action) -> None:
+        if not isinstance(action, Write):
+            self.effect = self.effect or action
+            return
+        write = action if self._keep_locked(action.text) else _CALL
+        self.statements[write.text] = None
+        self.writes.add(write.sql)
+
+    def _keep_locked(self, text: str) -> bool:
+        """Adds a statement if there is room, and reports whether the recording has it."""
+        if text not in self.statements:
+            self._bytes += len(text) + len(",")
+            if self._bytes > MAX_BYTES:
+                return False
+            self.statements[text] = None
+        return True
 
 
 current: ContextVar[Recording | None] = ContextVar("tidewire", default=None)

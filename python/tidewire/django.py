@@ -3,10 +3,10 @@
 import asyncio
 import re
 from collections.abc import Callable
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
-from asgiref.sync import iscoroutinefunction, markcoroutinefunction
+from asgiref.sync import iscoroutinefunction, markcoroutinefunction, sync_to_async
 from django.conf import settings
 from django.core import mail
 from django.core.exceptions import MiddlewareNotUsed
@@ -16,9 +16,10 @@ from django.utils.regex_helper import normalize
 
 from ._client import Route
 from ._django_database import watch_connections
-from ._django_session import drop_renewed_cookie, guard
+from ._django_effects import watch_effects
+from ._django_session import SessionGuard
 from ._exchange import SCRIPT, SCRIPT_HEADERS, SCRIPT_PATH, Adapter, Exchange, Reply
-from ._recording import current
+from ._recording import Recording, current
 from ._settings import Settings
 
 __all__ = ["LiveMiddleware"]
@@ -69,33 +70,49 @@ class LiveMiddleware:
         if request.path_info == SCRIPT_PATH:
             return HttpResponse(SCRIPT, headers=SCRIPT_HEADERS)
         exchange = self._begin(request)
+        guard = SessionGuard(request, exchange)
         token = current.set(exchange.recording)
         try:
             response = self._get_response(request)
         finally:
             current.reset(token)
-        if _end(exchange, request, response):
-            _finish(exchange, request, response)
+        reply = _reply_of(response)
+        if guard.has_change():
+            guard.settle(reply, response)
+        guard.drop_renewed_cookie(response)
+        if _end(exchange, reply, response):
+            _finish(exchange, reply, request, response)
         return response
 
     async def _handle_async(self, request: HttpRequest) -> HttpResponseBase:
         if request.path_info == SCRIPT_PATH:
             return HttpResponse(SCRIPT, headers=SCRIPT_HEADERS)
         exchange = self._begin(request)
+        guard = SessionGuard(request, exchange)
         token = current.set(exchange.recording)
         try:
             response = await self._get_response(request)
         finally:
             current.reset(token)
-        if _end(exchange, request, response):
-            await asyncio.to_thread(_finish, exchange, request, response)
+        reply = _reply_of(response)
+        if guard.has_change():
+            # A save belongs in the request's own thread, whose connections Django closes.
+            await sync_to_async(guard.settle)(reply, response)
+        guard.drop_renewed_cookie(response)
+        if _end(exchange, reply, response):
+            await asyncio.to_thread(_finish, exchange, reply, request, response)
         return response
 
     def _begin(self, request: HttpRequest) -> Exchange:
+        watch_effects()
         meta = request.META
         root = get_script_prefix()
         exchange = Exchange(
-            self._adapter, lambda name: meta.get(_key_of(name)), root, request.path_info
+            self._adapter,
+            lambda name: meta.get(_key_of(name)),
+            root,
+            request.path_info,
+            meta.get("QUERY_STRING", ""),
         )
         for name, value in exchange.request_changes().items():
             if value is None:
@@ -103,8 +120,6 @@ class LiveMiddleware:
             else:
                 meta[_key_of(name)] = value
             vars(request).pop("headers", None)  # That property keeps a copy from its first use.
-        if exchange.is_live:
-            guard(request)
         return exchange
 
 
@@ -113,22 +128,48 @@ def _key_of(header: str) -> str:
     return "HTTP_" + header.upper().replace("-", "_")
 
 
-def _end(exchange: Exchange, request: HttpRequest, response: HttpResponseBase) -> bool:
+def _reply_of(response: HttpResponseBase) -> Reply:
+    body = b"" if response.streaming else response.content
+    return Reply(response.status_code, response.headers, body)
+
+
+def _end(exchange: Exchange, reply: Reply, response: HttpResponseBase) -> bool:
     """Does what needs no waiting, and reports whether the response has to go to `_finish`."""
-    if exchange.is_live:
-        drop_renewed_cookie(request, response)
-    reply = Reply(response.status_code, response.headers)
     if not response.streaming and exchange.needs_body(reply):
         return True
     exchange.let_pass(reply)
+    exchange.recording.end()
     return False
 
 
-def _finish(exchange: Exchange, request: HttpRequest, response: HttpResponse) -> None:
-    reply = Reply(response.status_code, response.headers, response.content)
+def _finish(exchange: Exchange, reply: Reply, request: HttpRequest, response: HttpResponse) -> None:
     exchange.finish(reply, _route_of(request))
     response.status_code = reply.status
     response.content = reply.body
+    response.close = _RecordedClose(response, exchange.recording)
+
+
+class _RecordedClose:
+    """A response's `close`, which also sends `request_finished`, with the request's recording."""
+
+    def __init__(self, response: HttpResponse, recording: Recording) -> None:
+        self._response = response
+        self._close = response.close
+        self._recording = recording
+
+    def __call__(self) -> None:
+        # Without this reference to itself, the response is freed at once.
+        vars(self._response).pop("close", None)
+        token = current.set(self._recording)
+        try:
+            self._close()
+        finally:
+            current.reset(token)
+            self._recording.end()
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """Leaves the recording out if an outer middleware puts the response into a cache."""
+        return partial, (self._close,)
 
 
 def _route_of(request: HttpRequest) -> Route:
