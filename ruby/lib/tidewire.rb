@@ -2,11 +2,15 @@
 
 require 'rails'
 require_relative 'tidewire/allowed_writes'
+require_relative 'tidewire/body'
 require_relative 'tidewire/client'
+require_relative 'tidewire/late_actions'
+require_relative 'tidewire/late_body'
 require_relative 'tidewire/middleware'
 require_relative 'tidewire/page'
 require_relative 'tidewire/recording'
 require_relative 'tidewire/route'
+require_relative 'tidewire/session_change'
 require_relative 'tidewire/session_guard'
 require_relative 'tidewire/shared_pages'
 
@@ -17,6 +21,13 @@ module Tidewire
 
   # Railtie installs the adapter. Middleware reads its options, after the application's initializers.
   class Railtie < Rails::Railtie
+    EFFECTS = {
+      'deliver.action_mailer' => 'mail',
+      'enqueue.active_job' => 'job',
+      'enqueue_at.active_job' => 'job',
+      'enqueue_all.active_job' => 'job'
+    }.freeze
+
     config.tidewire = ActiveSupport::OrderedOptions.new
     config.tidewire.skip = []
     config.tidewire.cached_pages = []
@@ -27,6 +38,15 @@ module Tidewire
       Rack::Session::Abstract::Persisted.prepend(SessionGuard::Store)
       ActionDispatch::Journey::Router.prepend(Route::Router) if Rails.gem_version < Gem::Version.new('7.1')
       ActiveSupport::Notifications.subscribe('sql.active_record') { |*, payload| Recording.current&.add(payload) }
+      EFFECTS.each do |name, effect|
+        ActiveSupport::Notifications.subscribe(name) { Recording.current&.add_effect(effect) }
+      end
+    end
+
+    # If Rails' class of requests were loaded earlier, it would miss the application's settings.
+    config.after_initialize do
+      ActionDispatch::Request::Session.prepend(SessionGuard::Session)
+      Rack::Session::Abstract::SessionHash.prepend(SessionGuard::Session)
     end
   end
 end

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"net/http"
 	"net/url"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -48,6 +49,19 @@ var rails = fixture{
 
 func TestRails(t *testing.T)      { conform(t, rails) }
 func BenchmarkRails(b *testing.B) { measure(b, rails) }
+
+func TestRailsUnits(t *testing.T) {
+	passes(t, testenv.Program(t, "ruby"), "../../ruby/test/session_change_test.rb")
+	passes(t, testenv.Program(t, "ruby"), "../../ruby/test/late_actions_test.rb")
+}
+
+// passes runs a file of unit tests with its interpreter.
+func passes(t *testing.T, interpreter, file string) {
+	t.Helper()
+	if output, err := exec.Command(interpreter, file).CombinedOutput(); err != nil {
+		t.Errorf("%s: %v\n%s", file, err, output)
+	}
+}
 
 // A mounted Rack application has routes that Rails does not know, so it is named by its path.
 func namesRailsRoutes(t *testing.T, s *site) {

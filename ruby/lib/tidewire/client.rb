@@ -7,8 +7,14 @@ require 'net/http'
 module Tidewire
   # Client gets tickets from Tidewire. Threads may share it, and its calls never raise.
   class Client
+    # A page that has written may have a second ticket, with which it only shows its notice.
+    Answer = Struct.new(:ticket, :watch)
     # This ticket makes the page ask again after a while.
-    NO_TICKET = 'none'
+    NO_TICKET = Answer.new('none').freeze
+    # This ticket keeps a page from making any request.
+    PAUSED = Answer.new('paused').freeze
+    # Only these characters are safe in HTML and in headers.
+    TICKET = /\A[\w-]+\z/
     TIMEOUT_SECONDS = 0.25
     PAUSE_SECONDS = 5
     # A thread may spend a quarter of its time on slow answers.
@@ -30,17 +36,17 @@ module Tidewire
       @idle = Concurrent::Map.new
     end
 
-    # Returns the ticket for a request's statements.
-    def ticket(recording, route, page:)
+    # Returns the answer for a recording. With a page's ticket as `late`, it reports what has followed that.
+    def ask(recording, route, page:, late: nil)
       return NO_TICKET if Tidewire.now < @paused_until
 
       now = Tidewire.now
       deadline = now + TIMEOUT_SECONDS
       request = Net::HTTP::Post.new("#{@url.path}/v1/tickets", ticket_headers(route, page, recording.took_ms(now)))
+      request['Tidewire-Acted'] = recording.effect if page
+      request['Tidewire-Late'] = late
       request.body = recording.body(deadline)
-      ticket = JSON.parse(exchange(request, deadline).body)['ticket']
-      raise 'the response has no ticket' unless ticket&.match?(/\A[\w-]+\z/)
-
+      answer = answer_in(exchange(request, deadline))
       answered_at = Tidewire.now
       if answered_at - now > SLOW_SECONDS
         count_slow_wait(now, answered_at)
@@ -49,7 +55,7 @@ module Tidewire
       end
       # A late ticket could miss a change. It causes no pause, because the read has not timed out:
       # this thread has only waited for Ruby's global lock.
-      answered_at <= deadline ? ticket : NO_TICKET
+      answered_at <= deadline ? answer : NO_TICKET
     rescue StandardError => e
       @paused_until = Tidewire.now + PAUSE_SECONDS
       log(e)
@@ -57,6 +63,13 @@ module Tidewire
     end
 
     private
+
+    def answer_in(response)
+      ticket, watch = JSON.parse(response.body).values_at('ticket', 'watch')
+      raise 'the response has no ticket' unless TICKET.match?(ticket)
+
+      Answer.new(ticket, (watch if TICKET.match?(watch)))
+    end
 
     # Adds a slow wait to the sum of this thread, and raises if that is too high. Under a scheduler
     # of fibers, a wait occupies no thread.

@@ -7,8 +7,6 @@ module Tidewire
     SCRIPT = File.binread(File.join(__dir__, 'page.min.js')).freeze
     # The script fetches its page again with this value of Tidewire-Live.
     REFRESH = 'page'
-    # This ticket keeps a page from making any request.
-    PAUSED = 'paused'
     REDIRECTS = [301, 302, 303, 307, 308].freeze
     # A CDN prefers these headers to Cache-Control.
     CDN_HEADERS = /cdn-cache-control\z|\Asurrogate-control\z/i
@@ -29,6 +27,7 @@ module Tidewire
       @skip = Array(options[:skip])
       @shared_pages = SharedPages.new(Array(options[:cached_pages]))
       @allowed_writes = AllowedWrites.new
+      @late_actions = LateActions.new
       @client = Client.new(url, key) # Without a client, the adapter is off.
     end
 
@@ -68,44 +67,74 @@ module Tidewire
       recording = Recording.new
       status, headers, body = response = Recording.into(recording) { @app.call(env) }
       return redirected(Headers[headers], body) if live == REFRESH && REDIRECTS.include?(status)
-      return response if recording.empty? || !accepted?(status.to_i)
+
+      may_have_acted = recording.effect || recording.session_change&.suspect?
+      return response unless accepted?(status.to_i) && (may_have_acted || !recording.empty?)
 
       headers = Headers[headers]
-      is_complete = complete?(env, headers, body)
-      if is_complete && status == 200 && headers['content-type']&.match?(%r{\Atext/html}i)
-        body = [drain(body)]
-        page = Page.read(body.first, headers)
-      end
+      [status, headers, make_live(env, recording, [status, headers, body], path, root)]
+    end
+
+    # Changes the headers of an accepted response, and returns its body.
+    def make_live(env, recording, response, path, root)
+      status, headers, body = response
+      live = env['HTTP_TIDEWIRE_LIVE']
+      page, body = Body.read(env, status, headers, body)
+      recording.add_effect('secret') if page && recording.session_change&.secret?(page.html)
+      return body if recording.empty? && !(page && recording.effect)
+
       if page && !live && @shared_pages.include?(path, headers)
         @shared_pages.log(Route.new(env, path))
-        return [status, headers, body]
+        return body
       end
-
       live ? forbid_caching(headers) : vary(headers)
+      return body unless page || (live && Body.complete?(env, headers, body))
+
+      route = Route.new(env, path)
+      @late_actions.attach(route, recording)
       if page
-        ticket = page_ticket(recording, Route.new(env, path), live)
-        body = [page.with(ticket, root + SCRIPT_PATH, @public_url)]
-        headers['content-length'] = body.first.bytesize.to_s
-        # No script can read the header of a navigation, and it could overflow a proxy's buffer.
-        headers['tidewire-ticket'] = ticket unless env['HTTP_SEC_FETCH_MODE'] == 'navigate'
-      elsif live && is_complete
-        headers['tidewire-ticket'] = @client.ticket(recording, Route.new(env, path), page: false)
+        answer = page_answer(recording, route, live)
+        bytes = page.with(answer, root + SCRIPT_PATH, @public_url)
+        body = Body.replace(body, bytes)
+        headers['content-length'] = bytes.bytesize.to_s
+        headers['tidewire-acted'] = recording.effect if recording.effect
+      else
+        answer = @client.ask(recording, route, page: false)
       end
-      [status, headers, body]
+      # No script can read the header of a navigation, and it could overflow a proxy's buffer.
+      add_tickets(headers, answer) unless page && env['HTTP_SEC_FETCH_MODE'] == 'navigate'
+      LateBody.new(body, env) do |late|
+        @late_actions.add(route, late)
+        report(late.actions_beyond(recording), route, answer.ticket) if page
+      end
     end
 
     # The ticket of a rejected request would show when a forbidden row changes. 207 has a rejected part.
     def accepted?(status) = (status.between?(200, 299) && status != 207) || status == 304
 
-    def page_ticket(recording, route, live)
-      ticket = @client.ticket(recording, route, page: true)
-      if ticket == Client::NO_TICKET
+    def page_answer(recording, route, live)
+      answer = @client.ask(recording, route, page: true)
+      return Client::PAUSED if recording.effect # A node of the previous release ignores effects.
+
+      forms = recording.writes.keys
+      if answer == Client::NO_TICKET
         # Nobody has judged this request's writes, which polling would repeat.
-        may_poll = live == REFRESH || recording.writes.all? { @allowed_writes.include?(_1) }
-        return may_poll ? ticket : PAUSED
+        may_poll = live == REFRESH || forms.all? { @allowed_writes.include?(_1) }
+        return may_poll ? answer : Client::PAUSED
       end
-      recording.writes.each { @allowed_writes.add(_1) } unless ticket == PAUSED
-      ticket
+      forms.each { @allowed_writes.add(_1) } unless answer.ticket == Client::PAUSED.ticket
+      answer
+    end
+
+    def add_tickets(headers, answer)
+      headers['tidewire-ticket'] = answer.ticket
+      headers['tidewire-watch'] = answer.watch if answer.watch
+    end
+
+    # Lets Tidewire take a page's ticket back, if it has issued one without knowing these actions.
+    def report(actions, route, ticket)
+      is_issued = ![Client::NO_TICKET.ticket, Client::PAUSED.ticket].include?(ticket)
+      @client.ask(actions, route, page: true, late: ticket) if actions && is_issued
     end
 
     # The browser names the page itself as the referrer of a refresh.
@@ -123,24 +152,6 @@ module Tidewire
 
       # Ruby can decode neither Brotli nor Zstandard.
       env['HTTP_ACCEPT_ENCODING'] = env['HTTP_ACCEPT_ENCODING'].b.split(',').grep(/gzip|identity/).join(',').strip
-    end
-
-    # Reports whether a body is in memory, and so is neither a stream nor a file. The controller knows
-    # that better than the body, which other middleware may have wrapped.
-    def complete?(env, headers, body)
-      return false if headers['content-disposition']&.match?(/\Aattachment/i)
-      return false if headers['content-type']&.start_with?('text/event-stream')
-
-      controller = env['action_controller.instance']
-      controller ? controller.response_body.is_a?(Array) : body.respond_to?(:to_ary) && !body.respond_to?(:to_path)
-    end
-
-    def drain(body)
-      bytes = String.new
-      body.each { |part| bytes << part.b }
-      bytes
-    ensure
-      body.try(:close)
     end
 
     # The login may be on another origin, to which the script could not follow a redirect.

@@ -72,6 +72,9 @@ module Tidewire
       end
     end
 
+    # This has the document's bytes, without compression.
+    attr_reader :html
+
     # The script's tag goes in at the offset.
     def initialize(html, offset, headers)
       @html = html
@@ -80,12 +83,13 @@ module Tidewire
     end
 
     # Returns the body with both tags, compressed if it was.
-    def with(ticket, script_path, public_url)
+    def with(answer, script_path, public_url)
       # The root may come from a proxy's header. After "//" or "/\", it would name a host.
       source = script_path.b.gsub(%r{[^\w/.%~-]}) { ERB::Util.url_encode(_1) }.sub(%r{\A/*}, '/')
       url = ERB::Util.html_escape(public_url).to_str.gsub(/[^[:ascii:]]/) { "&##{_1.ord};" }
       script = %(<script src="#{source}"#{nonce_attribute}></script>)
-      meta = %(<meta name="tidewire" content="#{ticket}" data-url="#{url}">)
+      watch = %( data-watch="#{answer.watch}") if answer.watch
+      meta = %(<meta name="tidewire" content="#{answer.ticket}" data-url="#{url}"#{watch}>)
       html = [@html.byteslice(0, @offset), script.b, @html.byteslice(@offset..), meta.b].join
       @headers['content-encoding'] == 'gzip' ? Zlib.gzip(html) : html
     end

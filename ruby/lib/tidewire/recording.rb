@@ -4,7 +4,7 @@ require 'json'
 require 'set'
 
 module Tidewire
-  # Recording has the statements of one request, each once.
+  # Recording has the statements of one request, each once, and its effect.
   class Recording
     # The server takes a body of 1 MiB. The rest is for the members around the statements.
     MAX_BYTES = 1_000_000
@@ -17,6 +17,7 @@ module Tidewire
       \A(?:\s|--[^\n]*+\n|/\*[^*]*+\*++(?:[^/*][^*]*+\*++)*+/)*+
       (?:with\b.*?\b)?(?:insert|update|delete|replace|merge|call)\b
     }imx
+    LITERAL = /'[^']*+'|\b\d++\b/
     # The server matches this parameter with every value.
     ANY_VALUE = {}.freeze
     # Statements with these names neither read what a page shows nor perform an action.
@@ -51,14 +52,18 @@ module Tidewire
       end
     end
 
-    # This has the SQL of each write, as bytes.
+    # This has the JSON of one write for each form. A form is the hash of SQL without its literals.
     attr_reader :writes
+    # The first effect is mail, job or secret.
+    attr_reader :effect
+    # This is nil unless the application has loaded its session.
+    attr_accessor :session_change
 
     def initialize
       @began_at = Tidewire.now
       @statements = Set.new
       @bytes = 0
-      @writes = Set.new
+      @writes = {}
       @sources = Hash.new { |known, connection| known[connection] = source_of(connection) }.compare_by_identity
     end
 
@@ -69,15 +74,30 @@ module Tidewire
       return if IGNORED.match?(payload[:name].to_s)
 
       sql = payload[:sql].b
-      is_write = WRITE.match?(sql)
-      @writes << sql if is_write
-      stand_in = is_write ? UNKNOWN_WRITE : UNKNOWN
       source = @sources[payload[:connection]]
-      @statements << ((json_of(payload) if source != :other) || stand_in)
+      json = json_of(payload) unless source == :other
+      WRITE.match?(sql) ? add_write(sql.gsub(LITERAL, '').hash, json) : add_statement(json, UNKNOWN)
       # A replica has the same tables, but may still lack a change at its signal.
       @statements << UNKNOWN if source == :replica
     rescue StandardError
-      @statements << (stand_in || UNKNOWN)
+      @statements << UNKNOWN
+    end
+
+    # Adds a write, whose JSON is nil if Tidewire cannot judge it.
+    def add_write(form, json)
+      @writes[form] = add_statement(json, UNKNOWN_WRITE)
+    end
+
+    def add_effect(name)
+      @effect = name if @effect.nil?
+    end
+
+    # Returns a recording of the writes and the effect that another one lacks, or nil if there are none.
+    def actions_beyond(other)
+      rest = Recording.new
+      @writes.each { |form, json| rest.add_write(form, json) unless other.writes.key?(form) }
+      rest.add_effect(@effect) unless other.effect
+      rest if rest.effect || !rest.empty?
     end
 
     # Returns the milliseconds from the start of the request until a time of Tidewire.now.
@@ -90,23 +110,33 @@ module Tidewire
 
     private
 
+    # Adds a statement, or its stand-in if it is nil or does not fit. Returns what it has added.
+    def add_statement(json, stand_in)
+      return json if @statements.include?(json)
+
+      @bytes += json.bytesize + 1 if json
+      added = json && @bytes <= MAX_BYTES ? json : stand_in
+      @statements << added
+      added
+    end
+
     # Returns :primary, :replica or :other.
     def source_of(connection)
       settings = connection.pool.db_config.configuration_hash
       return :other if settings[:database] != Recording.primary[:database]
 
       settings.slice(:host, :port) == Recording.primary.slice(:host, :port) ? :primary : :replica
+    rescue StandardError
+      :other
     end
 
-    # Returns a statement as JSON, or nil if it does not fit.
+    # Returns a statement as JSON, or nil if it cannot be encoded.
     def json_of(payload)
       binds = payload[:type_casted_binds]
       binds = binds.call if binds.respond_to?(:call) # The query cache casts them only on demand.
-      json = JSON.generate({ sql: payload[:sql], params: Array(binds).map { |value| param(value) } })
-      return json if @statements.include?(json)
-
-      @bytes += json.bytesize + 1
-      json if @bytes <= MAX_BYTES
+      JSON.generate({ sql: payload[:sql], params: Array(binds).map { |value| param(value) } })
+    rescue StandardError
+      nil
     end
 
     def param(value)

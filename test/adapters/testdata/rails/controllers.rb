@@ -178,6 +178,7 @@ class TrapsController < ApplicationController
   def flashes = render(json: [flash[:notice], flash[:alert]])
 
   def renew
+    session.to_hash # The cookie store keeps only the values that it has loaded.
     request.session_options[:renew] = true
     show
   end
