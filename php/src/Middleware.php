@@ -18,6 +18,7 @@ class Middleware
         if (Trace::current()) { // An internal request belongs to the one that makes it.
             return $next($request);
         }
+        app()->forgetInstance(Late::class);
         $isOn = Settings::isOn();
         if (! $isOn && Settings::isEnabled()) {
             Notes::warnOnce('keyless', 'TIDEWIRE_KEY is not set, so nothing is live');
@@ -27,8 +28,8 @@ class Middleware
         }
         // The helpers and Echo need a trace even while the adapter is off.
         $trace = new Trace(isSkipped: Settings::lists('skip', $request), isOn: $isOn);
-        $mayBePage = $isOn && ! $trace->isSkipped && Page::mayAnswer($request);
-        if ($mayBePage) {
+        $trace->mayBePage = $isOn && ! $trace->isSkipped && Page::mayAnswer($request);
+        if ($trace->mayBePage) {
             Page::prepare($request);
         }
         app()->instance(Trace::class, $trace);
@@ -42,21 +43,27 @@ class Middleware
         }
         $isStream = $response->getContent() === false; // A stream runs its statements later.
         if (! $isStream && ! $trace->isSkipped && ($isOn || Refresh::isByHelper($request))) {
-            $this->addTicket($request, $response, $trace, $mayBePage);
+            $this->addTicket($request, $response, $trace);
             Refresh::stayOnPage($request, $response);
         }
 
         return $response;
     }
 
-    private function addTicket(Request $request, Response $response, Trace $trace, bool $mayBePage): void
+    /** Laravel calls this after it has sent the response, and before `defer` and `terminating`. */
+    public function terminate(): void
+    {
+        Late::current()?->responseSent();
+    }
+
+    private function addTicket(Request $request, Response $response, Trace $trace): void
     {
         $isAccepted = $this->mayHaveTicket($response);
         $isGet = $isAccepted && $request->isMethod('GET');
-        $isRead = $isGet && $trace->hasStatements();
         $isLive = $request->hasHeader('Tidewire-Live');
         $isInBody = $trace->isOn && str_contains($response->getContent(), $trace->placeholder);
-        $page = $isRead && $mayBePage && ! $isInBody ? Page::in($response) : null;
+        $page = $isGet && ! $isInBody ? $this->pageIn($response, $trace) : null;
+        $isRead = $isGet && ($page || $trace->hasStatements());
         if (! $isLive && $page?->isShared() && ! Settings::lists('cached_pages', $request)) {
             $route = Route::of($request)->name;
             $warning = "$route is not live, since shared caches may keep it: list it in tidewire.cached_pages to make it live";
@@ -64,29 +71,55 @@ class Middleware
 
             return;
         }
-        $ticket = '';
+        $answer = new Answer('');
         if ($isAccepted && ! $isLive && $request->hasHeader('X-Inertia-Partial-Component')) {
             // A ticket would lack the rows of the props that this reload has left out.
-            $ticket = self::PARTIAL;
-        } elseif ($page) {
-            $ticket = Tickets::ofPage($trace, Route::of($request), isRefresh: $request->header('Tidewire-Live') === Page::REFRESH);
-        } elseif (($isRead && $isLive) || ($isAccepted && $isInBody)) {
-            $ticket = Tickets::of($trace, Route::of($request));
+            $answer = new Answer(self::PARTIAL);
+        } elseif ($page || ($isRead && $isLive) || ($isAccepted && $isInBody)) {
+            $answer = $this->ask($request, $trace, isPage: $page !== null);
         }
         if ($isInBody) {
-            $this->setContent($response, str_replace($trace->placeholder, $ticket, $response->getContent()));
+            $this->setContent($response, str_replace($trace->placeholder, $answer->ticket, $response->getContent()));
         } elseif ($page) {
-            $this->setContent($response, $page->withTicket($ticket, $request));
+            $this->setContent($response, $page->withTicket($answer, $request));
+            $response->headers->add(array_filter(['Tidewire-Acted' => $trace->effect]));
         }
         // No script can read the header of a navigation, and it could overflow a proxy's buffer.
         if ($isRead && ($isLive || $page) && $request->header('Sec-Fetch-Mode') !== 'navigate') {
-            $response->headers->set('Tidewire-Ticket', $ticket);
+            $response->headers->add(array_filter(['Tidewire-Ticket' => $answer->ticket, 'Tidewire-Watch' => $answer->watch]));
         }
         if ($isGet && $isLive) {
             $this->forbidCaching($response);
         } elseif ($isRead) {
             $response->setVary('Tidewire-Live', replace: false);
         }
+    }
+
+    /** Returns the page in a response if it needs a ticket, and notes a secret that it shows. */
+    private function pageIn(Response $response, Trace $trace): ?Page
+    {
+        $mayNeedTicket = $trace->hasStatements() || $trace->effect || $trace->sessionChange?->isSuspect();
+        $page = $trace->mayBePage && $mayNeedTicket ? Page::in($response) : null;
+        if ($page && $trace->sessionChange?->hasSecret($page->html)) {
+            $trace->addEffect('secret');
+        }
+
+        return $trace->hasStatements() || $trace->effect ? $page : null;
+    }
+
+    /** Asks for a ticket, and records what a GET request does afterwards. */
+    private function ask(Request $request, Trace $trace, bool $isPage): Answer
+    {
+        $route = Route::of($request);
+        if (! $request->isMethod('GET')) {
+            return Tickets::of($trace, $route);
+        }
+        Late::attach($route, $trace);
+        $isRefresh = $request->header('Tidewire-Live') === Page::REFRESH;
+        $answer = $isPage ? Tickets::ofPage($trace, $route, $isRefresh) : Tickets::of($trace, $route);
+        Late::begin($route, $trace, $isPage && $answer->isIssued() ? $answer->ticket : null);
+
+        return $answer;
     }
 
     /** The ticket of a rejected request would show when a forbidden row changes. 207 has a rejected part. */

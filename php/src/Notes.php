@@ -41,6 +41,19 @@ class Notes
         @unlink(self::pathOf($name));
     }
 
+    /** Forgets the oldest of the notes whose names begin with a word and a hyphen, if there are too many. */
+    public static function keepLatest(string $word, int $limit): void
+    {
+        $folder = dirname(self::pathOf($word));
+        $names = preg_grep("/^$word-/", @scandir($folder) ?: []);
+        if (count($names) <= $limit) {
+            return;
+        }
+        foreach (collect($names)->sortByDesc(fn (string $name) => @filemtime("$folder/$name"))->skip($limit) as $name) {
+            @unlink("$folder/$name");
+        }
+    }
+
     /** Logs a warning, unless the named note has it already or has reached its limit of warnings. */
     public static function warnOnce(string $name, string $warning, int $limit = 1): void
     {

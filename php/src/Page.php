@@ -17,7 +17,7 @@ class Page
     private const OWNED = '/\s(wire:snapshot="|data-update-uri="|data-tidewire="|data-page="\{&quot;component|data-page="[^"]*" type="application\/json")/';
 
     /** The script's tag goes in at the offset. */
-    private function __construct(private Response $response, private string $html, private int $offset)
+    private function __construct(private Response $response, public string $html, private int $offset)
     {
     }
 
@@ -86,14 +86,15 @@ class Page
     }
 
     /** Returns the body with both tags, in the response's own encoding. */
-    public function withTicket(string $ticket, Request $request): string
+    public function withTicket(Answer $answer, Request $request): string
     {
         // The root may come from a proxy's header. After "//" or "/\", it would name a host.
         $root = preg_replace_callback('#[^\w/.%~-]#', fn (array $byte) => rawurlencode($byte[0]), $request->getBaseUrl());
         $source = '/'.ltrim($root.self::SCRIPT_PATH, '/');
         $url = self::escape(config('tidewire.public_url') ?: config('tidewire.url'));
         $html = substr_replace($this->html, "<script src=\"$source\"{$this->nonce()}></script>", $this->offset, 0);
-        $html .= "<meta name=\"tidewire\" content=\"$ticket\" data-url=\"$url\">";
+        $watch = $answer->watch === null ? '' : " data-watch=\"$answer->watch\"";
+        $html .= "<meta name=\"tidewire\" content=\"$answer->ticket\" data-url=\"$url\"$watch>";
 
         return $this->response->headers->get('Content-Encoding') === 'gzip' ? gzencode($html) : $html;
     }

@@ -17,11 +17,24 @@ class Refresh
         return $request->header('Tidewire-Live') === self::VIEW;
     }
 
+    /** Reports whether the script or a helper has sent a request. Any other may be the user's own. */
+    public static function is(Request $request): bool
+    {
+        return in_array($request->header('Tidewire-Live'), [Page::REFRESH, self::VIEW], true);
+    }
+
+    /** Returns the text that the response to a refresh shows. */
+    public static function bodyOf(Request $request, Response $response): string
+    {
+        // Livewire and Inertia answer with JSON, in which PHP escapes slashes.
+        return self::isByHelper($request) ? str_replace('\/', '/', (string) $response->getContent()) : Page::in($response)?->html ?? '';
+    }
+
     public static function stayOnPage(Request $request, Response $response): void
     {
         $live = $request->header('Tidewire-Live');
         $isRedirect = $response->isRedirection() && $response->getStatusCode() !== 304;
-        if ($isRedirect && in_array($live, [Page::REFRESH, self::VIEW], true)) {
+        if ($isRedirect && self::is($request)) {
             // Livewire would take status 204 for a success, and fail to read it.
             $response->setStatusCode($live === self::VIEW ? 409 : 204);
             $response->headers->remove('Location');

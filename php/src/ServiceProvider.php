@@ -7,6 +7,8 @@ use Illuminate\Broadcasting\BroadcastManager;
 use Illuminate\Contracts\Http\Kernel;
 use Illuminate\Cookie\Middleware\EncryptCookies;
 use Illuminate\Database\Events\QueryExecuted;
+use Illuminate\Mail\Events\MessageSending;
+use Illuminate\Queue\Queue;
 use Illuminate\Session\Middleware\StartSession;
 use Illuminate\Support\Facades\{Event, Route};
 
@@ -36,7 +38,14 @@ class ServiceProvider extends \Illuminate\Support\ServiceProvider
     public function boot(): void
     {
         $this->callAfterResolving(Kernel::class, fn (Kernel $kernel) => $kernel->prependMiddleware(Middleware::class));
-        Event::listen(QueryExecuted::class, fn (QueryExecuted $query) => Trace::current()?->record($query));
+        Event::listen(QueryExecuted::class, fn (QueryExecuted $query) => self::recorder()?->record($query));
+        Event::listen(MessageSending::class, fn () => self::recorder()?->addEffect('mail'));
+        // The event JobQueued would miss batches and the driver "sync".
+        Queue::createPayloadUsing(function (): array {
+            self::recorder()?->addEffect('job');
+
+            return [];
+        });
         // Livewire 2 has other events.
         if ($this->app->bound('livewire') && class_exists(\Livewire\EventBus::class)) {
             (new MountedProperties)->listen();
@@ -53,5 +62,10 @@ class ServiceProvider extends \Illuminate\Support\ServiceProvider
         Route::post('tidewire', Authorizer::class)
             ->name('tidewire')
             ->middleware([EncryptCookies::class, StartSession::class]);
+    }
+
+    private static function recorder(): Trace|Late|null
+    {
+        return Trace::current() ?? Late::current();
     }
 }

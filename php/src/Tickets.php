@@ -7,9 +7,11 @@ class Tickets
 {
     /** With this ticket, the page polls. */
     public const NONE = 'none';
-
     /** With this ticket, the page makes no request. */
-    private const PAUSED = 'paused';
+    public const PAUSED = 'paused';
+
+    /** Only these characters are safe in HTML, JSON and headers alike. */
+    private const TICKET = '/^[\w-]+$/D';
     private const TIMEOUT_MS = 250;
     private const PAUSE_SECONDS = 5;
     private const MAX_ROUTE_BYTES = 500;
@@ -19,16 +21,16 @@ class Tickets
     private const WINDOW_SECONDS = 5;
     private const MAX_WAITED_SECONDS = 1.25;
 
-    /** Returns the ticket, or NONE. It never throws. */
-    public static function of(Trace $trace, Route $route, bool $isPage = false): string
+    /** Returns Tidewire's answer or NONE, and never throws. With $lateTicket, it reports what has followed that ticket. */
+    public static function of(Trace $trace, Route $route, bool $isPage = false, ?string $lateTicket = null): Answer
     {
         $failure = Notes::get('failure');
         $began = microtime(true);
         if (abs($began - ($failure['at'] ?? 0)) < self::PAUSE_SECONDS) {
-            return self::NONE;
+            return new Answer(self::NONE);
         }
         try {
-            $ticket = self::request($trace, $route, $isPage);
+            $answer = self::request($trace, $route, $isPage, $lateTicket);
             $ended = microtime(true);
             if ($ended - $began > self::SLOW_SECONDS) {
                 self::countSlowWait($began, $ended);
@@ -38,31 +40,32 @@ class Tickets
         } catch (\Throwable $error) {
             self::noteFailure($error->getMessage());
 
-            return self::NONE;
+            return new Answer(self::NONE);
         }
 
-        return $ticket;
+        return $answer;
     }
 
     /** Returns the ticket of a page. It remembers the writes that Tidewire allows, for the time of an outage. */
-    public static function ofPage(Trace $trace, Route $route, bool $isRefresh): string
+    public static function ofPage(Trace $trace, Route $route, bool $isRefresh): Answer
     {
-        $ticket = self::of($trace, $route, isPage: true);
-        if (! $trace->writes || $ticket === self::PAUSED) {
-            return $ticket;
+        $answer = self::of($trace, $route, isPage: true);
+        if ($trace->effect !== null) { // A node of the previous release ignores effects.
+            return new Answer(self::PAUSED);
         }
-        // The form of a write is its SQL without literals.
-        $hashOfForm = fn (string $sql) => substr(md5(preg_replace("/'[^']*+'|\b\d++\b/", '', $sql) ?? $sql), 0, 16);
-        $newForms = array_diff(array_map($hashOfForm, array_keys($trace->writes)), Notes::get('writes'));
-        if ($ticket === self::NONE) {
+        if (! $trace->writes || $answer->ticket === self::PAUSED) {
+            return $answer;
+        }
+        $newForms = array_diff(array_keys($trace->writes), Notes::get('writes'));
+        if ($answer->ticket === self::NONE) {
             // Nobody has judged those writes, which polling would repeat.
-            return $newForms && ! $isRefresh ? self::PAUSED : self::NONE;
+            return $newForms && ! $isRefresh ? new Answer(self::PAUSED) : $answer;
         }
         if ($newForms) {
             Notes::update('writes', fn (array $forms) => array_slice(array_unique([...$forms, ...$newForms]), -self::MAX_FORMS));
         }
 
-        return $ticket;
+        return $answer;
     }
 
     /** Adds a slow wait to the sum of this worker, and throws if that is too high. */
@@ -81,7 +84,7 @@ class Tickets
         }
     }
 
-    private static function request(Trace $trace, Route $route, bool $isPage): string
+    private static function request(Trace $trace, Route $route, bool $isPage, ?string $lateTicket): Answer
     {
         $headers = ['Tidewire-Route: '.rawurlencode(substr($route->name, 0, self::MAX_ROUTE_BYTES))];
         if ($route->isTemplate) {
@@ -93,20 +96,25 @@ class Tickets
         if ($isPage) {
             $headers[] = 'Tidewire-Page: 1';
         }
+        if ($isPage && $trace->effect !== null) {
+            $headers[] = "Tidewire-Acted: $trace->effect";
+        }
+        if ($lateTicket !== null) {
+            $headers[] = "Tidewire-Late: $lateTicket";
+        }
         $now = hrtime(true);
         $headers[] = sprintf('Tidewire-Took-Ms: %.1F', $trace->tookMs($now)); // %F ignores the locale.
         // Tidewire subtracts the age from its own clock, so a later response could miss a change.
         $deadline = $now + self::TIMEOUT_MS * 1e6;
-        $ticket = Tidewire::post('tickets', $trace->toJson($deadline), self::TIMEOUT_MS / 1000, $headers)['ticket'] ?? '';
+        $response = Tidewire::post('tickets', $trace->toJson($deadline), self::TIMEOUT_MS / 1000, $headers);
         if (hrtime(true) > $deadline) {
             throw new \RuntimeException('Tidewire has taken over '.self::TIMEOUT_MS.' ms');
         }
-        // Only these characters are safe in HTML, JSON and headers alike.
-        if (! preg_match('/^[\w-]+$/D', $ticket)) {
+        if (! preg_match(self::TICKET, $response['ticket'] ?? '')) {
             throw new \RuntimeException('the response has no ticket; is TIDEWIRE_URL the address of Tidewire?');
         }
 
-        return $ticket;
+        return new Answer($response['ticket'], preg_match(self::TICKET, $response['watch'] ?? '') ? $response['watch'] : null);
     }
 
     private static function noteFailure(string $cause): void

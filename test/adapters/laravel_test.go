@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -56,6 +57,7 @@ var laravel = fixture{
 		{"monitoring", leavesOutTelescopeAndPulse},
 		{"queue", seesAJobOfAnotherDriver},
 		{"terminate", reportsWhatTerminationDoes},
+		{"late notes", boundsTheNotesOfLateWrites},
 		{"flash", func(t *testing.T, s *site) { keepsAddedMessages(t, s, "/laravel") }},
 		{"id", func(t *testing.T, s *site) { savesNewIDs(t, s, "/laravel") }},
 		{"view's session", savesAViewsSessionAsARefresh},
@@ -64,6 +66,10 @@ var laravel = fixture{
 
 func TestLaravel(t *testing.T)      { conform(t, laravel) }
 func BenchmarkLaravel(b *testing.B) { measure(b, laravel) }
+
+func TestLaravelUnits(t *testing.T) {
+	passes(t, testenv.Program(t, "php"), "../../php/tests/session_change.php")
+}
 
 // view is the header of a refresh by the helpers of tidewire/laravel.
 const view = "Tidewire-Live: view"
@@ -178,7 +184,7 @@ func staysLiveBehindTheDefaultMiddleware(t *testing.T, s *site) {
 		equal(t, "the statements of "+header, len(s.gateway.registrationOf(t, got).Statements), 1)
 		equal(t, header+" is paused", got.ticket() == "paused", false)
 		equal(t, header+" is throttled", got.Header.Get("X-RateLimit-Limit"), "1000")
-		equal(t, header+" renews the cookie", got.setsCookie(s.sessionCookie), false)
+		equal(t, "the cookies that "+header+" sets", len(got.Cookies()), 0)
 		equal(t, "the sessions' times after "+header, s.db.Column(times)[0], before)
 	}
 	page := s.connect(t)
@@ -203,6 +209,31 @@ func seesAJobOfAnotherDriver(t *testing.T, s *site) {
 func reportsWhatTerminationDoes(t *testing.T, s *site) {
 	reportsLateWrite(t, s, "/laravel/terminable?v=1")
 	reportsLateWrite(t, s, "/laravel/after?v=1")
+}
+
+func boundsTheNotesOfLateWrites(t *testing.T, s *site) {
+	s = s.another(t)
+	folder := filepath.Join(s.dir, "storage/framework/cache/tidewire")
+	must(t, os.MkdirAll(folder, 0o700))
+	for n := range 500 {
+		path := filepath.Join(folder, fmt.Sprint("late-old-", n))
+		must(t, os.WriteFile(path, nil, 0o600))
+		must(t, os.Chtimes(path, time.Time{}, time.Unix(1e9, 0)))
+	}
+	// PHP's own server ends a response when the request has really ended.
+	s.play(t, "write", play{Late: []string{"UPDATE tasks SET views = views + 1 WHERE id = 12"}}, cookieJar{})
+	notes, err := filepath.Glob(filepath.Join(folder, "late-*"))
+	must(t, err)
+	equal(t, "the notes", len(notes), 500)
+	equal(t, "the route's next ticket", s.judged(t, "next", play{}, cookieJar{}).ticket(), "paused")
+
+	newest := notes[0] // Its name has a hexadecimal digit where the others have "old".
+	note, err := os.ReadFile(newest)
+	must(t, err)
+	must(t, os.WriteFile(newest, regexp.MustCompile(`,\d{10}]`).ReplaceAll(note, []byte(",1]")), 0o600))
+	equal(t, "the route is paused after 5 minutes", s.judged(t, "later", play{}, cookieJar{}).ticket() == "paused", false)
+	_, err = os.Stat(newest)
+	equal(t, "the note is gone", os.IsNotExist(err), true)
 }
 
 // The route stores the header X-Key in the session.

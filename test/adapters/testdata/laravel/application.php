@@ -41,6 +41,14 @@ class CountsViews
     }
 }
 
+class CountView
+{
+    public function handle(): void
+    {
+        (new CountsViews)->terminate();
+    }
+}
+
 class Reminder implements Illuminate\Contracts\Queue\ShouldQueue
 {
     use Illuminate\Bus\Queueable;

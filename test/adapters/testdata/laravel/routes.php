@@ -118,7 +118,7 @@ Route::post('/livewire/update', fn () => [$read(), Tidewire\Tidewire::ticket()])
 
 Route::get('/laravel/web', fn () => $html([...$read(), csrf_token()]))->middleware(['web', 'throttle:1000,1']);
 Route::get('/laravel/terminable', $page)->middleware(CountsViews::class);
-Route::get('/laravel/after', fn () => tap($page(), fn () => dispatch(new Reminder)->afterResponse()));
+Route::get('/laravel/after', fn () => tap($page(), fn () => dispatch(new CountView)->afterResponse()));
 Route::get('/laravel/enqueue', fn () => tap($page(), fn () => dispatch(new Reminder)->onConnection('database')));
 Route::get('/laravel/monitored', function () use ($page) {
     $connection = DB::connection('monitoring');
