@@ -97,13 +97,15 @@ func (s *Service) judgeLate(in *request) response {
 }
 
 // pauseIfLate tells a subscription's page to stop refreshing if it has acted, and makes it a
-// watcher.
+// watcher. A later report may add further writes.
 func (m *matcher) pauseIfLate(sub *subscription) {
 	report, hasActed := m.late.of(sub.ticket)
-	if !hasActed || sub.isWatcher {
+	if !hasActed {
 		return
 	}
-	sub.tell(wire.TypePaused)
+	if !sub.isWatcher {
+		sub.tell(wire.TypePaused)
+	}
 	if report.actions == nil || sub.state != waiting {
 		m.endWatcher(sub, false)
 		return

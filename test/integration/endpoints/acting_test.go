@@ -141,7 +141,11 @@ func TestALateWriteTurnsItsPageIntoAWatcher(t *testing.T) {
 				sid = p.subscribe(ticket, "")
 			}
 			testenv.Eventually(t, "word of the pause", func() bool { return p.reply("").Type == wire.TypePaused })
-			p.db.Exec(countView)
+			// A second report has a further write.
+			const logVisit = "INSERT INTO notices (id, owner) VALUES (3, 1)"
+			p.issuePage([]string{countView, logVisit}, "Tidewire-Late: "+ticket)
+			p.settle()
+			p.db.Exec(countView + "; " + logVisit)
 			p.settle()
 			if p.reply("").For != sid || p.isSignalled(sid) || !p.isSignalled(other) {
 				t.Fatalf("the page has got %+v and %+v, and the other one %+v", p.reply(""), p.reply(sid), p.reply(other))
