@@ -9,7 +9,14 @@
 //
 // A statement belongs to the request whose context it gets, as in db.QueryContext(r.Context(), …).
 // If a read without such a context overlaps a request, that request's page is polled, and the log
-// says so. Give background jobs a context from [Untraced].
+// says so. A write without one counts for a route once it has overlapped three of the route's
+// requests in a row, unless it has ever run outside a request. Give background jobs a context from
+// [Untraced].
+//
+// # Late writes
+//
+// A write with a request's context counts for 30 s after the response, also after
+// [context.WithoutCancel]. It is then part of each request of that route for 5 minutes.
 //
 // # Failures
 //
@@ -115,6 +122,11 @@ func IsRefresh(r *http.Request) bool {
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	// Beside a connection that stays open, no job would ever seem to run outside a request.
+	if r.Header.Get("Upgrade") == "" && r.Header.Get("Accept") != "text/event-stream" {
+		strays.requests.Add(1)
+		defer strays.requests.Add(-1)
+	}
 	switch {
 	case r.Method == http.MethodGet && isScript(r.URL.Path, h.opts.Root):
 		serveScript(w)

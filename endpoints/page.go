@@ -133,11 +133,15 @@ func nonceOf(header http.Header) string {
 }
 
 // withTicket returns the body with the script and a ticket, in its own content encoding.
-func (p *page) withTicket(ticket, root, publicURL string) []byte {
+func (p *page) withTicket(got answer, root, publicURL string) []byte {
 	// The root may come from the request. Cleaned and escaped, it cannot name another origin.
 	source := url.URL{Path: path.Join("/", root, scriptPath)}
 	tag := fmt.Appendf(nil, `<script src="%s"%s></script>`, html.EscapeString(source.EscapedPath()), p.nonce)
-	meta := fmt.Appendf(nil, `<meta name="tidewire" content="%s" data-url="%s">`, ticket, html.EscapeString(publicURL))
+	watch := ""
+	if got.Watch != "" {
+		watch = ` data-watch="` + got.Watch + `"`
+	}
+	meta := fmt.Appendf(nil, `<meta name="tidewire" content="%s" data-url="%s"%s>`, got.Ticket, html.EscapeString(publicURL), watch)
 	marked := slices.Concat(p.html[:p.place], tag, p.html[p.place:], meta)
 	if !p.isGzipped {
 		return marked

@@ -10,7 +10,6 @@ import (
 	"reflect"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 	"unicode/utf8"
 )
@@ -28,26 +27,10 @@ const (
 // anyValue is a parameter that the server matches with every value.
 var anyValue = struct{}{}
 
-// strays counts the statements of the process that have had no request's context. Any of them may
-// belong to any request that is running.
-var strays struct{ reads, writes strayCounter }
-
-type strayCounter struct {
-	atomic.Uint64
-	text atomic.Pointer[string] // of the last statement; set before the count rises
-}
-
-func (s *strayCounter) count(sql string) {
-	s.text.Store(&sql)
-	s.Add(1)
-}
-
-// last returns the beginning of the last statement, of which there must be one.
-func (s *strayCounter) last() string { return fmt.Sprintf("%.300s", *s.text.Load()) }
-
 type recordingKey struct{}
 
-// Untraced returns a context whose statements belong to no request, and make no page poll.
+// Untraced returns a context whose statements belong to no request, and neither pause a page nor
+// make it poll.
 func Untraced(ctx context.Context) context.Context {
 	return context.WithValue(ctx, recordingKey{}, (*recording)(nil))
 }
@@ -55,15 +38,38 @@ func Untraced(ctx context.Context) context.Context {
 // Record adds a statement to the request of a context. It is for drivers that bypass database/sql.
 // The text has $1 for a parameter on PostgreSQL, and ? elsewhere.
 func Record(ctx context.Context, sql string, args ...any) {
-	record(ctx, &strays.reads, "", sql, args)
+	record(ctx, call{sql: sql, args: args, returnsRows: true})
 }
 
-func record(ctx context.Context, stray *strayCounter, database, sql string, args []any) {
+// call is a statement as a driver gets it.
+type call struct {
+	sql         string
+	args        []any
+	database    string // its name on MySQL, percent-encoded
+	returnsRows bool
+}
+
+// statement is a call as Tidewire gets it.
+type statement struct {
+	sql, database string
+	json          string // empty if it cannot be sent
+}
+
+func (c call) encode() statement {
+	params := make([]any, len(c.args))
+	for i, arg := range c.args {
+		params[i] = paramOf(arg)
+	}
+	encoded, _ := json.Marshal(map[string]any{"sql": c.sql, "params": params}) // An error leaves it empty.
+	return statement{sql: c.sql, database: c.database, json: string(encoded)}
+}
+
+func record(ctx context.Context, c call) {
 	rec, isKnown := ctx.Value(recordingKey{}).(*recording)
 	if !isKnown {
-		stray.count(sql)
+		strays.add(c)
 	} else if rec != nil {
-		rec.add(database, sql, args)
+		rec.add(c.encode())
 	}
 }
 
@@ -76,8 +82,9 @@ type recording struct {
 	statements   map[string]bool // by their JSON; nil once it is closed
 	bytes        int
 	hasStatement bool
-	texts        []string // of the statements
-	databases    []string // their names on MySQL, percent-encoded
+	texts        []string   // of the statements
+	databases    []string   // their names on MySQL, percent-encoded
+	aftermath    *aftermath // gets the statements after closeFor
 }
 
 // recorded is what a request has run.
@@ -87,8 +94,6 @@ type recorded struct {
 	texts        []string
 	databases    []string
 	hasStrayRead bool
-	// mayHaveWritten means that the request passes no context at all, and overlapped a stray write.
-	mayHaveWritten bool
 }
 
 func newRecording() *recording {
@@ -98,28 +103,30 @@ func newRecording() *recording {
 	}
 }
 
-func (r *recording) add(database, sql string, args []any) {
-	params := make([]any, len(args))
-	for i, arg := range args {
-		params[i] = paramOf(arg)
-	}
-	encoded, err := json.Marshal(map[string]any{"sql": sql, "params": params})
+func (r *recording) add(s statement) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	r.hasStatement = true
-	if r.statements == nil {
-		return
+	if r.statements != nil {
+		r.storeLocked(s)
 	}
-	if database != "" && !slices.Contains(r.databases, database) {
-		r.databases = append(r.databases, database)
+	after := r.aftermath
+	r.mu.Unlock()
+	if after != nil {
+		after.add(s)
+	}
+}
+
+func (r *recording) storeLocked(s statement) {
+	if s.database != "" && !slices.Contains(r.databases, s.database) {
+		r.databases = append(r.databases, s.database)
 	}
 	switch {
-	case r.statements[string(encoded)]:
-	case err == nil && r.bytes+len(encoded) <= maxStatementBytes:
-		r.statements[string(encoded)] = true
-		r.texts = append(r.texts, sql)
-		r.bytes += len(encoded) + len(",")
-	case !write.MatchString(sql):
+	case r.statements[s.json]:
+	case s.json != "" && r.bytes+len(s.json) <= maxStatementBytes:
+		r.statements[s.json] = true
+		r.texts = append(r.texts, s.sql)
+		r.bytes += len(s.json) + len(",")
+	case !write.MatchString(s.sql):
 		r.statements[unknownStatement] = true
 	case !r.statements[unknownWrite]:
 		r.statements[unknownWrite] = true
@@ -134,22 +141,27 @@ func (r *recording) hasSeen() bool {
 	return r.hasStatement || strays.reads.Load() != r.strayReads
 }
 
-// close returns what has run, and ignores later statements.
-func (r *recording) close() recorded {
+// close ends the recording of a response that gets no ticket. After closeFor, it does nothing.
+func (r *recording) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.statements = nil
+	r.texts = nil
+}
+
+// closeFor returns what has run, and passes later statements on to an aftermath.
+func (r *recording) closeFor(after *aftermath) recorded {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	run := recorded{
 		began: r.began, statements: slices.Collect(maps.Keys(r.statements)),
-		texts:          r.texts,
-		databases:      r.databases,
-		hasStrayRead:   strays.reads.Load() != r.strayReads,
-		mayHaveWritten: !r.hasStatement && strays.writes.Load() != r.strayWrites,
-	}
-	if run.hasStrayRead {
-		run.statements = append(run.statements, unknownStatement)
+		texts:        r.texts,
+		databases:    r.databases,
+		hasStrayRead: strays.reads.Load() != r.strayReads,
 	}
 	r.statements = nil
 	r.texts = nil
+	r.aftermath = after
 	return run
 }
 

@@ -161,14 +161,17 @@ func (w *response) finish() {
 	}
 	if w.recording.hasSeen() && (p != nil || w.live != "") {
 		from := origin{route: route, isTemplate: isTemplate, isPage: p != nil}
-		ticket := w.handler.client.ticket(w.recording.close(), from, w.live == liveRefresh)
+		got := w.handler.client.ticket(w.recording, from, w.live == liveRefresh)
 		// No script can read the header of a navigation, and it could overflow a proxy's buffer.
 		if p == nil || w.request.Header.Get("Sec-Fetch-Mode") != "navigate" {
-			w.Header().Set(ticketHeader, ticket)
+			w.Header().Set(ticketHeader, got.Ticket)
+			if got.Watch != "" {
+				w.Header().Set("Tidewire-Watch", got.Watch)
+			}
 		}
 		if p != nil {
 			root := cmp.Or(w.handler.opts.Root, strippedPrefix(w.request.RequestURI, w.path))
-			w.replaceBody(p.withTicket(ticket, root, w.handler.opts.PublicURL))
+			w.replaceBody(p.withTicket(got, root, w.handler.opts.PublicURL))
 		}
 	}
 	w.send()

@@ -100,7 +100,7 @@ type conn struct {
 
 func (c *conn) Unwrap() driver.Conn { return c.contextConn }
 
-func (c *conn) record(ctx context.Context, stray *strayCounter, query string, named []driver.NamedValue) {
+func (c *conn) record(ctx context.Context, query call, named []driver.NamedValue) {
 	if ctx.Value(recordingKey{}) == nil && c.txContext != nil {
 		ctx = c.txContext
 	}
@@ -111,7 +111,9 @@ func (c *conn) record(ctx context.Context, stray *strayCounter, query string, na
 			args[i] = anyValue
 		}
 	}
-	record(ctx, stray, c.database, query, args)
+	query.args = args
+	query.database = c.database
+	record(ctx, query)
 }
 
 func (c *conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
@@ -119,7 +121,7 @@ func (c *conn) QueryContext(ctx context.Context, query string, args []driver.Nam
 	if !ok {
 		return nil, driver.ErrSkip
 	}
-	c.record(ctx, &strays.reads, query, args)
+	c.record(ctx, call{sql: query, returnsRows: true}, args)
 	return queryer.QueryContext(ctx, query, args)
 }
 
@@ -128,7 +130,7 @@ func (c *conn) ExecContext(ctx context.Context, query string, args []driver.Name
 	if !ok {
 		return nil, driver.ErrSkip
 	}
-	c.record(ctx, &strays.writes, query, args)
+	c.record(ctx, call{sql: query}, args)
 	return execer.ExecContext(ctx, query, args)
 }
 
@@ -201,12 +203,12 @@ type stmt struct {
 }
 
 func (s stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	s.conn.record(ctx, &strays.reads, s.query, args)
+	s.conn.record(ctx, call{sql: s.query, returnsRows: true}, args)
 	return s.contextStmt.QueryContext(ctx, args)
 }
 
 func (s stmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	s.conn.record(ctx, &strays.writes, s.query, args)
+	s.conn.record(ctx, call{sql: s.query}, args)
 	return s.contextStmt.ExecContext(ctx, args)
 }
 

@@ -19,11 +19,13 @@ var (
 // form is the hash of a write's text without its literals.
 type form [sha256.Size]byte
 
+func formOf(sql string) form { return sha256.Sum256(literal.ReplaceAll([]byte(sql), nil)) }
+
 // formsOf returns the forms of the writes among statements.
 func formsOf(statements []string) (forms []form) {
 	for _, sql := range statements {
 		if write.MatchString(sql) {
-			forms = append(forms, sha256.Sum256(literal.ReplaceAll([]byte(sql), nil)))
+			forms = append(forms, formOf(sql))
 		}
 	}
 	return forms

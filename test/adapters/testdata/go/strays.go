@@ -16,7 +16,7 @@ func handleStrays(mux *http.ServeMux) {
 	})
 	// GORM runs these statements for Create and Find without WithContext.
 	mux.HandleFunc("/stray/returning", func(w http.ResponseWriter, _ *http.Request) {
-		db.query(none, "INSERT INTO members (id, name) SELECT max(id) + 1, 'guest' FROM members RETURNING name")
+		db.query(none, "INSERT INTO members (id, name) SELECT coalesce(max(id), 100) + 1, 'guest' FROM members RETURNING name")
 		fmt.Fprintf(w, layout, db.query(none, byTeam, 1))
 	})
 
