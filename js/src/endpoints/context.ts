@@ -1,5 +1,6 @@
 /// <reference types="node" />
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { LateWrites } from './late.js'
 import type { Recorder, Recording } from './recording.js'
 
 /** An `AsyncLocalStorage`. It is declared here, so that applications need no types of Node. */
@@ -20,6 +21,8 @@ export interface Context {
   readonly warned: Set<string>
   /** The forms of the writes that the server has allowed in pages, the latest last. */
   readonly allowedWrites: Set<string>
+  /** What each route has written after its responses. */
+  readonly lateWrites: LateWrites
   /** No ticket is requested before this `performance.now()`. */
   pausedUntil: number
 }
@@ -41,6 +44,7 @@ export function contextOf(url: string): Context {
     traced: new WeakMap(),
     warned: new Set(),
     allowedWrites: new Set(),
+    lateWrites: new Map(),
     pausedUntil: 0,
   }
   return shared[key]

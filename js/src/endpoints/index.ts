@@ -81,6 +81,7 @@ export function liveEndpoints(options: LiveEndpointsOptions = {}): LiveEndpoints
   const isOn = enabled && key !== ''
   const registrar = new Registrar(context, { url, key: isOn ? key : '', timeoutMs })
   const adapter: Adapter = {
+    context,
     registrar,
     pages: isOn && options.pages ? new Pages({ publicUrl, root, cachedPages }) : undefined,
     skips: (path) => !isOn || skip.some((prefix) => path.startsWith(prefix)),

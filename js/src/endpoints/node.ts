@@ -5,6 +5,7 @@ import type { HeaderValue, IncomingRequest, OutgoingResponse } from './messages.
 import { REFRESH, SCRIPT } from './pages.js'
 import type { Recording, Witness } from './recording.js'
 import type { Route } from './registrar.js'
+import type { Purpose } from './session-guard.js'
 import { guardSession } from './sessions.js'
 import { type Adapter, Treatment } from './treatment.js'
 
@@ -25,18 +26,21 @@ export function serveNode<T>(
   if (adapter.pages?.isScript(path.slice(mount.length))) return sendScript(response) as T
   if (adapter.skips(path)) return respond()
   const live = request.headers[LIVE] as string | undefined
-  if (live === REFRESH) {
-    restoreReferer(request)
-    // A request for JSON may be the user's own, whose changes to the session must not be lost.
-    guardSession(request, response)
-  }
-  const visit = { live, mode: request.headers['sec-fetch-mode'], path, mount }
+  if (live === REFRESH) restoreReferer(request)
+  const isRecorded = live !== undefined || adapter.pages !== undefined
+  const session = isRecorded ? guardSession(adapter.context, request, response, purposeOf(live)) : undefined
+  const visit = { live, mode: request.headers['sec-fetch-mode'], path, mount, session }
 
   function serve(recorder: Recording | Witness): T {
     new HeldResponse(request, response, new Treatment(adapter, visit, recorder)).install()
     return respond()
   }
-  return live !== undefined || adapter.pages ? adapter.registrar.record(serve) : adapter.registrar.witness(serve)
+  return isRecorded ? adapter.registrar.record(serve) : adapter.registrar.witness(serve)
+}
+
+function purposeOf(live: string | undefined): Purpose {
+  if (live === undefined) return 'load'
+  return live === REFRESH ? 'refresh' : 'json'
 }
 
 function sendScript(response: OutgoingResponse): void {

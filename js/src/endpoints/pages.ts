@@ -4,6 +4,7 @@ import * as zlib from 'node:zlib'
 // The script is part of the code, since an application's bundler would leave a file behind.
 import script from '../../../internal/node/pagescript/dist/page.js?raw'
 import { isAttachment, type ResponseHeaders } from './headers.js'
+import type { Answer } from './registrar.js'
 
 /** The value of `Tidewire-Live` with which the script fetches its page again. */
 export const REFRESH = 'page'
@@ -44,11 +45,13 @@ export const isRedirect = (status: number): boolean => status >= 300 && status <
 
 /** A response that is a page. */
 export interface Page {
+  /** Reports whether its body has a text in UTF-8. It works without `this`. */
+  has(text: string): boolean
   /**
    * Returns its body with the script and a ticket, in its own content encoding. `mount` is the path
    * at which the request has reached the adapter.
    */
-  withTicket(ticket: string, mount: string): Uint8Array<ArrayBuffer>
+  withTicket(answer: Answer, mount: string): Uint8Array<ArrayBuffer>
 }
 
 /** The options of `liveEndpoints` that concern pages. */
@@ -95,9 +98,11 @@ export class Pages {
     }
     if (!start) return undefined
     return {
-      withTicket: (ticket, mount) => {
+      has: (text) => html.includes(Buffer.from(text).toString('latin1')),
+      withTicket: ({ ticket, watch }, mount) => {
         const tag = `<script src="${this.#scriptPath ?? scriptPathBelow(mount)}"${nonceOf(headers)}></script>`
-        const meta = `<meta name="tidewire" content="${ticket}" data-url="${this.#publicUrl}">`
+        const watching = watch ? ` data-watch="${watch}"` : ''
+        const meta = `<meta name="tidewire" content="${ticket}" data-url="${this.#publicUrl}"${watching}>`
         return new Uint8Array(encode(Buffer.from(html.slice(0, start) + tag + html.slice(start) + meta, 'latin1')))
       },
     }

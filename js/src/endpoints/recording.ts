@@ -5,13 +5,24 @@ import { createHash } from 'node:crypto'
  */
 export type Statement = readonly [sql: unknown, params?: unknown, database?: string | undefined]
 
+/** A statement as the server gets it. Its `json` is empty if it cannot be read. */
+export interface Encoded {
+  readonly sql: unknown
+  readonly json: string
+  readonly database?: string | undefined
+}
+
+/** Gets statements. */
+export interface Sink {
+  add(statement: Statement): void
+  /** Adds a statement that is known only later. `read` returns nothing unless it has begun. */
+  defer(read: () => Statement | undefined): void
+}
+
 /** Gets the statements of a request. */
-export interface Recorder {
+export interface Recorder extends Sink {
   /** Whether they are for a ticket. */
   readonly isLive: boolean
-  add(statement: Statement): void
-  /** Adds a statement that is known only at the end. `read` returns nothing if it never ran. */
-  defer(read: () => Statement | undefined): void
   discard(): void
 }
 
@@ -32,7 +43,7 @@ export const ANY_VALUE = Object.freeze({})
 /** The server cannot parse this statement, and so lets the ticket expire soon. */
 const UNKNOWN = '{"sql":"","params":[]}'
 /** This stands for a write that cannot be sent. It also pauses a page. */
-const UNKNOWN_WRITE = '{"sql":"CALL","params":[]}'
+export const UNKNOWN_WRITE = '{"sql":"CALL","params":[]}'
 
 /** A page must not repeat such a statement, unless the server has allowed that. */
 const WRITE =
@@ -71,6 +82,8 @@ export class Recording implements Recorder {
   #state: 'open' | 'discarded' | 'closed' = 'open'
   /** A recording that encloses this one depends on the same statements. */
   #outer: Recorder | undefined
+  /** This gets the statements after `close`. */
+  #late: Sink | undefined
   /** The JSON of each statement. */
   readonly #statements = new Set<string>()
   readonly #databases = new Set<string>()
@@ -84,12 +97,14 @@ export class Recording implements Recorder {
   add(statement: Statement): void {
     this.hasSeen = true
     this.#outer?.add(statement)
-    if (this.#state === 'open') this.#store(statement)
+    this.#late?.add(statement)
+    if (this.#state === 'open') this.store(encode(statement))
   }
 
   defer(read: () => Statement | undefined): void {
     this.hasSeen = true
     this.#outer?.defer(read)
+    this.#late?.defer(read)
     if (this.#state !== 'open') return
     if (this.#deferred.length < MAX_DEFERRED) this.#deferred.push(read)
     else this.#statements.add(UNKNOWN)
@@ -105,17 +120,20 @@ export class Recording implements Recorder {
     if (this.#state === 'discarded') return 'discarded'
     for (const read of this.#deferred) {
       const statement = read()
-      if (statement) this.#store(statement)
+      if (statement) this.store(encode(statement))
     }
     return { statements: [...this.#statements], databases: [...this.#databases], beganAt: this.#beganAt }
   }
 
   /**
    * Returns what has run, and forgets it: a database connection that the request has opened keeps
-   * the request's context for its whole life.
+   * the request's context for its whole life. `late` gets what runs from now on.
    */
-  close(): Recorded | 'discarded' {
+  close(late?: Sink): Recorded | 'discarded' {
     const result = this.read()
+    this.#late ??= late
+    // A query that nobody has waited for may not have its text yet.
+    for (const read of this.#deferred) if (!read()?.[0]) late?.defer(read)
     this.#state = 'closed'
     this.#outer = undefined
     this.#deferred.length = 0
@@ -123,26 +141,33 @@ export class Recording implements Recorder {
     return result
   }
 
-  #store([sql, values, database]: Statement): void {
+  /** Adds a statement to this recording alone. */
+  store({ sql, json, database }: Encoded): void {
     if (database) this.#databases.add(database)
-    const params = values ?? []
-    const isReadable = typeof sql === 'string' && Array.isArray(params)
-    const json = isReadable ? JSON.stringify({ sql, params: params.map(toParam) }) : ''
     if (this.#statements.has(json)) return
     const bytes = this.#bytes + encoder.encode(json).length + ','.length
-    const isWrite = typeof sql === 'string' && WRITE.test(sql)
-    if (isReadable && bytes <= MAX_BYTES) {
+    if (json && bytes <= MAX_BYTES) {
       this.#bytes = bytes
       this.#statements.add(json)
-      if (isWrite) this.writes.add(formOf(sql))
+      if (isWrite(sql)) this.writes.add(formOf(String(sql)))
+    } else if (isWrite(sql)) {
+      this.#statements.add(UNKNOWN_WRITE)
+      this.writes.add(formOf('CALL'))
     } else {
-      this.#statements.add(isWrite ? UNKNOWN_WRITE : UNKNOWN)
-      if (isWrite) this.writes.add(UNKNOWN_WRITE)
+      this.#statements.add(UNKNOWN)
     }
   }
 }
 
-const formOf = (sql: string): string => createHash('sha256').update(sql.replace(LITERAL, '')).digest('base64')
+export const isWrite = (sql: unknown): boolean => typeof sql === 'string' && WRITE.test(sql)
+
+export const formOf = (sql: string): string => createHash('sha256').update(sql.replace(LITERAL, '')).digest('base64')
+
+export function encode([sql, values, database]: Statement): Encoded {
+  const params = values ?? []
+  const isReadable = typeof sql === 'string' && Array.isArray(params)
+  return { sql, json: isReadable ? JSON.stringify({ sql, params: params.map(toParam) }) : '', database }
+}
 
 function toParam(value: unknown): unknown {
   if (!Array.isArray(value)) return toScalar(value)

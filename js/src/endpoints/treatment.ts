@@ -1,7 +1,9 @@
+import type { Context } from './context.js'
 import { HOLD_MS, isAttachment, isEventStream, markLive, markPlain, type ResponseHeaders, STREAM } from './headers.js'
 import { isRedirect, mayBePage, type Pages, REFRESH } from './pages.js'
 import type { Recording, Witness } from './recording.js'
 import { getsTicket, type Registrar, type Route } from './registrar.js'
+import type { SessionGuard } from './session-guard.js'
 
 /**
  * Compression takes its time, and express-session withholds the last byte until its store has
@@ -11,6 +13,7 @@ const WHOLE_PAGE_HOLD_MS = 1000
 
 /** What the wrappers of one `liveEndpoints` share. */
 export interface Adapter {
+  readonly context: Context
   readonly registrar: Registrar
   /** It is undefined unless HTML pages are live. */
   readonly pages: Pages | undefined
@@ -26,6 +29,8 @@ export interface Visit {
   readonly path: string
   /** The beginning of the path at which the adapter is mounted, or an empty string. */
   readonly mount: string
+  /** It is undefined where the session cannot be read, or does not matter. */
+  readonly session?: SessionGuard | undefined
 }
 
 /** Decides what happens to the response to one GET request, for either kind of handler. */
@@ -75,10 +80,13 @@ export class Treatment {
   /** Marks a complete response, and returns its new body if it is a page. It never rejects. */
   async complete(status: number, headers: ResponseHeaders, body: Uint8Array, route: Route) {
     const { pages, registrar } = this.#adapter
-    const { path, mount, mode } = this.#visit
+    const { path, mount, mode, session } = this.#visit
     const isPlain = this.#live === undefined
     const recorder = this.#recorder
-    const page = recorder.hasSeen && mayBePage(status, headers) ? pages?.read(body, headers) : undefined
+    const mayMatter = mayBePage(status, headers) && (recorder.hasSeen || session?.hasChanged())
+    const document = mayMatter ? pages?.read(body, headers) : undefined
+    const acted = session?.settle(document?.has) ? ('secret' as const) : undefined
+    const page = recorder.hasSeen || acted ? document : undefined
     if (!recorder.isLive || (isPlain && !page)) {
       this.pass(status, headers)
       return undefined
@@ -87,20 +95,25 @@ export class Treatment {
       this.close()
       return undefined
     }
-    const origin = { ...route, isPage: Boolean(page) }
-    const ticket = await registrar.ticketOfResponse(recorder, origin, this.#live === REFRESH)
+    const origin = { ...route, isPage: Boolean(page), acted }
+    const answer = await registrar.answerToResponse(recorder, origin, this.#live === REFRESH)
     if (isPlain) markPlain(headers)
-    else markLive(headers, page ? null : ticket)
-    if (!page || !ticket) return undefined
-    const marked = page.withTicket(ticket, mount)
+    else markLive(headers, page || !answer ? null : answer.ticket)
+    if (!page || !answer) return undefined
+    const marked = page.withTicket(answer, mount)
     // No script can read the header of a navigation, and it could overflow a proxy's buffer.
-    if (mode !== 'navigate') headers.set('tidewire-ticket', ticket)
+    if (mode !== 'navigate') {
+      headers.set('tidewire-ticket', answer.ticket)
+      if (answer.watch) headers.set('tidewire-watch', answer.watch)
+    }
+    if (acted) headers.set('tidewire-acted', acted)
     if (headers.get('content-length')) headers.set('content-length', String(marked.length))
     return marked
   }
 
-  /** Ends the recording. */
+  /** Ends the recording, and decides about the session unless a page has done that. */
   close(): void {
+    this.#visit.session?.settle()
     if (this.#recorder.isLive) this.#recorder.close()
   }
 }

@@ -79,9 +79,10 @@ app.get(['/page/flash', '/cookie/flash'], async (request, response) => {
   response.send(`<!doctype html><html><head></head><body><p>${request.flash('info')}</p></body></html>`)
 })
 
-// This store is as slow as one in another region.
+// This store is as slow as one in another region. Its write would pause a page if it were recorded.
 class SlowStore extends session.MemoryStore {
   set(...args) {
+    live.record('UPDATE tasks SET views = 0 WHERE id = 9')
     setTimeout(() => super.set(...args), 150)
   }
 }
