@@ -38,7 +38,7 @@ settings.configure(
         "django.middleware.common.CommonMiddleware",
         "django.middleware.csrf.CsrfViewMiddleware",
         "django.contrib.messages.middleware.MessageMiddleware",
-        f"{__name__}.member",
+        f"{__name__}.Member",
     ],
     SESSION_SAVE_EVERY_REQUEST=True,
     # The two variants differ in where they keep messages and the CSRF secret.
@@ -70,6 +70,7 @@ from django.test import Client
 from django.test.utils import setup_test_environment
 from django.urls import path
 from django.utils import timezone
+from django.utils.deprecation import MiddlewareMixin
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import conditional_page
 
@@ -93,15 +94,13 @@ def by_hand(sql, params):
         return [row[0] for row in cursor.fetchall()]
 
 
-def member(get_response):
-    def handle(request):
+class Member(MiddlewareMixin):
+    """Is also asynchronous, since Django would otherwise run the adapter in a thread under ASGI."""
+
+    def process_request(self, request):
         if "X-Member" in request.headers:
             by_hand("SELECT name FROM members WHERE id = %s", [int(request.headers["X-Member"])])
-        if request.path == "/own/flat":
-            return page(request, "flash")
-        return get_response(request)
-
-    return handle
+        return page(request, "flash") if request.path == "/own/flat" else None
 
 
 def titles(tasks):
