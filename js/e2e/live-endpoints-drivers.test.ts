@@ -1,4 +1,5 @@
 // Live endpoints with the real drivers and ORMs of e2e/locked/drivers, on each database.
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
@@ -128,6 +129,30 @@ it.each(['pg', 'postgres3', 'postgres4', 'mysql'])('%s gives each request its ow
     const tickets = (await Promise.all(results)).map(([{ ticket }]) => ticket)
     expect.soft(tickets, name).toEqual(numbers.map((n) => `${n}-${n + 1}`))
   }
+})
+
+// Version 3 has no text for a statement until a connection takes it, which may follow the ticket.
+it.each(['postgres', 'postgres-3'])('%s misses no write that is unawaited or late', async (driver) => {
+  let sent = ''
+  vi.spyOn(navigator, 'userAgent', 'get').mockReturnValue('Deno')
+  vi.spyOn(globalThis, 'fetch').mockImplementation(async (_, init) => {
+    sent += init?.body
+    return Response.json({ ticket: 'issued' })
+  })
+  const live = liveEndpoints({ url: `http://late-${driver}.test`, key: KEY, timeoutMs: 60_000, pages: true })
+  const exported = load(driver)
+  const sql = live.trace((exported.default ?? exported)(urls.postgres))
+  onTestFinished(() => sql.end())
+  let afterResponse = () => {}
+  const handler = live(() => {
+    afterResponse = AsyncLocalStorage.bind(() => void sql`DELETE FROM users WHERE id = ${0}`.execute())
+    sql`UPDATE teams SET name = 'late' WHERE id = ${0}`.execute()
+    return new Response('<html></html>', { headers: { 'content-type': 'text/html' } })
+  })
+  await handler(new Request('http://app.test/'))
+  await until('the unawaited write', () => sent.includes('UPDATE teams'))
+  afterResponse()
+  await until('the late write', () => sent.includes('DELETE FROM users'))
 })
 
 /** Serves the reads by tRPC. */
