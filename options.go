@@ -68,8 +68,8 @@ type Options struct {
 	SubquerySchema string
 	// RowSecurity says how actors appear to PostgreSQL, for entities and writes with RowSecurity.
 	RowSecurity RowSecurity
-	// RepeatableWrites lists tables that the refresh of a live HTML page may write again, such as a
-	// counter of views. Sessions and times of activity need no entry.
+	// RepeatableWrites lists tables that the refresh of a live HTML page may write again, such as
+	// one of thumbnails. Sessions and times of activity need no entry.
 	RepeatableWrites []string
 
 	// KeepAnswers is how long the answers of mutations are kept, so that a client that got none can

@@ -45,16 +45,16 @@ class SessionChange
         return self::addMembers($snapshot, '', $values, 0) ? $snapshot : null;
     }
 
-    /** Reports whether anything but times has changed. */
+    /** Reports whether more has changed than the values of times. */
     public function hasAny(): bool
     {
-        $withoutTimes = function (array $snapshot): array {
+        $sorted = function (array $snapshot): array {
             ksort($snapshot, SORT_STRING);
 
-            return array_filter($snapshot, fn ($value) => $value !== self::TIME);
+            return $snapshot;
         };
 
-        return $this->isUnknown || $withoutTimes($this->before) !== $withoutTimes($this->after);
+        return $this->isUnknown || $sorted($this->before) !== $sorted($this->after);
     }
 
     /** Reports whether a body could show a secret. */

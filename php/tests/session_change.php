@@ -16,7 +16,7 @@ $cycle->self = $cycle;
 // saves, a load has a secret, a refresh has a secret, and a refresh saves.
 $rows = [
     'another order' => [['a' => 'x', 'b' => 1], ['b' => 1, 'a' => 'x'], 'x', ''],
-    'times' => [['a' => time(), 'b' => time() * 1000], ['a' => time() + 1.5, 'b' => time() * 1000 + 1, 'c' => new DateTime], '', ''],
+    'times' => [['a' => time(), 'b' => time() * 1000, 'c' => time()], ['a' => time() + 1.5, 'b' => time() * 1000 + 1, 'c' => new DateTime], '', ''],
     'another type' => [['a' => 0], ['a' => false], '', 'json'],
     'an empty list' => [[], ['a' => []], '', 'json'],
     'a text that is set to null' => [['a' => 'k1'], ['a' => null], 'k1', 'json load refresh'],

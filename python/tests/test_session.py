@@ -63,7 +63,8 @@ class SessionTest(unittest.TestCase):
             ({}, {"day": "2027-01-01"}, "", SAVED),
             ({"at": now - 9}, {"at": now}, "", DROPPED),
             ({}, {"a": {"at": now}}, "", SAVED),
-            ({}, {"at": int(now * 1000), "on": date.today()}, "", DROPPED),
+            ({"at": now, "on": date.min}, {"at": int(now * 1000), "on": date.today()}, "", DROPPED),
+            ({}, {"at": now}, "", SAVED),
             ({"flash": ["a"]}, {"flash": []}, "", DROPPED),
             ({"flash": ["a"]}, {"flash": ["a", "a"]}, "", SAVED),
         ]

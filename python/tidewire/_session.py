@@ -59,7 +59,7 @@ def judge(change: Change, kind: Kind, address: str, body: bytes) -> Verdict:
     if kind == "load":
         return Verdict(saves=True, has_secret=is_consumed)
     if kind == "json":
-        saves = _data_of(before) != _data_of(after) or _adds_flash(before, after)
+        saves = _state_of(before) != _state_of(after) or _adds_flash(before, after)
         return Verdict(saves, has_secret=is_consumed)
 
     changed = {
@@ -96,6 +96,15 @@ def _values_of(session: Mapping[str, object]) -> _Values | None:
                 pending.append((path, enumerate(value)))
             values[path] = ... if isinstance(value, (dict, list, tuple)) else value
     return values
+
+
+def _state_of(values: _Values) -> _Values:
+    """Returns what a renewal leaves as it is: all but the flash messages, with equal times."""
+    return {
+        path: date.min if _is_time(value) else value
+        for path, value in values.items()
+        if path[0] not in _FLASH_KEYS
+    }
 
 
 def _data_of(values: _Values) -> _Values:

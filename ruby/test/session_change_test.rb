@@ -14,7 +14,7 @@ class SessionChangeTest < Minitest::Test
   # saves, a load has a secret, a refresh has a secret, and a refresh saves.
   {
     'nothing' => [{ a: 'x' }, { 'a' => :x }, 'x', []],
-    'times' => [{ a: NOW, b: NOW * 1000, c: Time.now }, { a: NOW + 1.5, b: (NOW + 1) * 1000, d: Time.now }, '', []],
+    'times' => [{ a: NOW, b: NOW * 1000, c: Time.now }, { a: NOW + 1.5, b: (NOW + 1) * 1000, c: Time.now + 1 }, '', []],
     'a count' => [{ a: 1 }, { a: 2 }, '2', %i[json]],
     'an empty list' => [{}, { a: [] }, '', %i[json]],
     'a text that is set to nil' => [{ a: 'k1' }, { a: nil }, 'k1', %i[json load refresh]],

@@ -18,6 +18,7 @@ var pageChecks = []check{
 	{"redirect", reportsARedirect},
 	{"gzip", keepsCompression},
 	{"etag", keepsConditionalRequests},
+	{"shared", logsASharedRouteOnce},
 	{"post", leavesAPostAlone},
 	{"time", allowsAWriteOfATime},
 	{"session", keepsTheSession},

@@ -51,8 +51,9 @@ func TestRails(t *testing.T)      { conform(t, rails) }
 func BenchmarkRails(b *testing.B) { measure(b, rails) }
 
 func TestRailsUnits(t *testing.T) {
-	passes(t, testenv.Program(t, "ruby"), "../../ruby/test/session_change_test.rb")
-	passes(t, testenv.Program(t, "ruby"), "../../ruby/test/late_actions_test.rb")
+	for _, name := range []string{"session_change", "late_actions", "recording"} {
+		passes(t, testenv.Program(t, "ruby"), "../../ruby/test/"+name+"_test.rb")
+	}
 }
 
 // passes runs a file of unit tests with its interpreter.

@@ -89,7 +89,12 @@ func passesTheCases(t *testing.T, s *site) {
 	for _, v := range vectors(t, false) {
 		t.Run(v.Name, func(t *testing.T) { v.check(t, s) })
 	}
-	// All shared pages have had one route.
+}
+
+func logsASharedRouteOnce(t *testing.T, s *site) {
+	for _, name := range []string{"first", "second"} {
+		s.play(t, name, play{Headers: map[string]string{"Cache-Control": "public, max-age=60"}}, cookieJar{})
+	}
 	equal(t, "the times that the log names the option", s.logged(t, `(?i)cached_?pages`), 1)
 }
 

@@ -92,9 +92,12 @@ func effectFinding(acted string) finding.Finding {
 	if effects[acted] == "" { // A later adapter may know more effects.
 		acted = "an effect"
 	}
+	fix := "Move that to a POST. " + skipAdvice
+	if acted == "secret" {
+		fix = "Nothing is needed if the page shows a key or a challenge. For a message, use the framework's flash messages."
+	}
 	const format = "A page is not refreshed, because its request %s, which a refresh would repeat."
-	return finding.Warn(codePageActs, acted, fmt.Sprintf(format, cmp.Or(effects[acted], "has an effect")),
-		"Move that to a POST. "+skipAdvice)
+	return finding.Warn(codePageActs, acted, fmt.Sprintf(format, cmp.Or(effects[acted], "has an effect")), fix)
 }
 
 // writesFinding prints the line that would allow all the writes, beside the tables that are listed.
@@ -111,7 +114,7 @@ func writesFinding(writes []analysis.Action, listed []string) finding.Finding {
 	slices.Sort(tables)
 	tables = slices.Compact(tables)
 	return finding.Warn(codePageWrites, tables[0], fmt.Sprintf(format, strings.Join(tables, ", ")),
-		"Move that write to a POST. If repeating it does no harm, put this line into the server's file: "+
+		"Move that write to a POST. If each refresh may repeat it, extend or add this line in the server's file: "+
 			"repeatable_writes: ["+strings.Join(slices.Concat(listed, tables), ", ")+"]")
 }
 

@@ -81,7 +81,7 @@ func (c *Config) check() error {
 	}
 	for _, table := range c.RepeatableWrites {
 		if strings.TrimSpace(table) == "" || strings.Contains(table, "*") {
-			return Errorf("repeatable_writes has %q, want the name of a table, such as page_views", table)
+			return Errorf("repeatable_writes has %q, want the name of a table, such as thumbnails", table)
 		}
 	}
 	if !slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level) {

@@ -22,6 +22,8 @@ module Tidewire
     ANY_VALUE = {}.freeze
     # Statements with these names neither read what a page shows nor perform an action.
     IGNORED = /\A(SCHEMA\z|TRANSACTION\z|Solid(Cache|Cable)::|ActiveRecord::SessionStore::Session (Create|Update))/
+    # Rails 6 runs this without a name when it opens a connection.
+    VERSION_QUERY = 'SELECT sqlite_version(*)'
 
     class << self
       def current = locals[:tidewire_recording]
@@ -64,17 +66,17 @@ module Tidewire
       @statements = Set.new
       @bytes = 0
       @writes = {}
-      @sources = Hash.new { |known, connection| known[connection] = source_of(connection) }.compare_by_identity
+      @sources = Hash.new { |known, pool| known[pool] = source_of(pool) }.compare_by_identity
     end
 
     def empty? = @statements.empty?
 
     # Adds the payload of a notification. It never raises, since that would fail the statement.
     def add(payload)
-      return if IGNORED.match?(payload[:name].to_s)
+      return if IGNORED.match?(payload[:name].to_s) || payload[:sql] == VERSION_QUERY
 
       sql = payload[:sql].b
-      source = @sources[payload[:connection]]
+      source = @sources[payload[:connection].try(:pool)]
       json = json_of(payload) unless source == :other
       WRITE.match?(sql) ? add_write(sql.gsub(LITERAL, '').hash, json) : add_statement(json, UNKNOWN)
       # A replica has the same tables, but may still lack a change at its signal.
@@ -121,8 +123,8 @@ module Tidewire
     end
 
     # Returns :primary, :replica or :other.
-    def source_of(connection)
-      settings = connection.pool.db_config.configuration_hash
+    def source_of(pool)
+      settings = pool.db_config.configuration_hash
       return :other if settings[:database] != Recording.primary[:database]
 
       settings.slice(:host, :port) == Recording.primary.slice(:host, :port) ? :primary : :replica

@@ -65,8 +65,8 @@ module Tidewire
       @is_refresh = refresh
     end
 
-    # Reports whether anything but times has changed.
-    def any? = @is_unknown || without_times(@before) != without_times(@after)
+    # Reports whether more has changed than the values of times.
+    def any? = @is_unknown || @before != @after
 
     # Reports whether a body could show a secret.
     def suspect? = suspects.any?
@@ -84,8 +84,6 @@ module Tidewire
     end
 
     private
-
-    def without_times(snapshot) = snapshot.reject { |_, value| value == :time }
 
     def suspects
       @suspects ||= begin

@@ -74,9 +74,10 @@ async def member(request, call_next):
     if "X-Member" in request.headers:
         statement = text("SELECT name FROM members WHERE id = :id")
         await run(statement, id=int(request.headers["X-Member"]))
+    response = await call_next(request)
     if request.session:
         request.session["active_at"] = time.time()
-    return await call_next(request)
+    return response
 
 
 app.add_middleware(SessionMiddleware, secret_key="only for tests")
