@@ -17,7 +17,7 @@ if (gone.length) throw new Error(`remove deleted files from lint-exempt.txt: ${g
 
 const files = execFileSync('git', ['ls-files', '-coz', '--exclude-standard'], { encoding: 'utf8' })
   .split('\0')
-  .filter((file) => /\.[cm]?[jt]sx?$/.test(file) && !/(^|\/)(dist|testdata)\//.test(file))
+  .filter((file) => /\.[cm]?[jt]sx?$/.test(file) && !/(^|\/)(dist|testdata)\/|\.min\.js$/.test(file))
   .filter((file) => existsSync(file) && !exempt.includes(file))
 const args = ['check', '--error-on-warnings', ...process.argv.slice(2), ...files]
 const { status, error } = spawnSync('js/e2e/node_modules/.bin/biome', args, { stdio: 'inherit' })
