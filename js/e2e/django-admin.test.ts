@@ -348,6 +348,23 @@ describe('the selection covers the rows that are shown', () => {
     expect(list.problems).toEqual([])
   })
 
+  // Django counts the rows before it reads them, and shows the actions only if it has counted any.
+  it('after a response that has the first rows, and no actions yet', async () => {
+    sql(NO_CUSTOMERS)
+    const list = await visit(PLAIN_LIST)
+    await list.route(
+      (url) => url.href === list.url(),
+      async (route) => {
+        const response = await route.fetch()
+        const body = (await response.text()).replace(/<div class="actions">.*?<\/div>/s, '')
+        await route.fulfill({ response, body })
+      },
+    )
+    sql(addCustomers(1, 3))
+    await showsRows(list, [3, 2, 1])
+    expect(list.problems).toEqual([])
+  })
+
   it('in a Spanish list, whose script gives the counter another text than the server does', async () => {
     await project.bob.addCookies([{ name: 'django_language', value: 'es', domain: '127.0.0.1', path: '/' }])
     onTestFinished(() => project.bob.clearCookies({ name: 'django_language' }))

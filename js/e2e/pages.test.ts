@@ -144,10 +144,12 @@ it('a lost page says so, and keeps what its user has typed', async () => {
   expect([await tab.getByLabel('Note').inputValue(), tab.problems]).toEqual(['mine', []])
 })
 
-it('a page that writes is paused', async () => {
+it('a page that writes is paused, and offers the change of another request', async () => {
   await add(40, 'a')
   const [paused, other] = [await open('/counted/40', 'paused'), await open('/plain/40')]
   await add(40, 'b')
   await shows(other, 'a', 'b')
-  expect([paused.frames.sent, [...(await sql`select sum(views) from tasks`)]]).toEqual([[], [{ sum: '1' }]])
+  await expect.poll(() => paused.locator('tidewire-notice').count()).toBe(1)
+  await shows(paused, 'a')
+  expect([...(await sql`select sum(views) from tasks`)]).toEqual([{ sum: '1' }])
 })

@@ -42,11 +42,5 @@ module Tidewire
         ActiveSupport::Notifications.subscribe(name) { Recording.current&.add_effect(effect) }
       end
     end
-
-    # If Rails' class of requests were loaded earlier, it would miss the application's settings.
-    config.after_initialize do
-      ActionDispatch::Request::Session.prepend(SessionGuard::Session)
-      Rack::Session::Abstract::SessionHash.prepend(SessionGuard::Session)
-    end
   end
 end

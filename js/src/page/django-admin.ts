@@ -41,7 +41,8 @@ export function adaptDjangoAdmin(): void {
       bound = shown
       for (const remove of removers.splice(0)) remove()
       const checkboxes = document.querySelectorAll(CHECKBOXES)
-      if (checkboxes.length) bind(checkboxes)
+      // If the first rows have arrived during the request, the response lacks the actions.
+      if (checkboxes.length && document.querySelector('#changelist-form [name=index]')) bind(checkboxes)
     })
   })
 }

@@ -19,6 +19,13 @@ module Tidewire
 
     # Session tells the guard when the application loads a session, so that the guard never loads one.
     module Session
+      # Extends the class of a session, whose name differs between versions of Rails and Rack, and
+      # reports whether that has been possible.
+      def self.extends?(session)
+        session.class.prepend(self) if !session.is_a?(self) && session.respond_to?(:load!, true)
+        session.is_a?(self)
+      end
+
       attr_writer :tidewire_guard
 
       private
@@ -38,7 +45,7 @@ module Tidewire
     def call(env)
       request = ActionDispatch::Request.new(env)
       @session = request.session
-      return @app.call(env) unless @session.is_a?(Session)
+      return @app.call(env) unless Session.extends?(@session)
 
       @live = env['HTTP_TIDEWIRE_LIVE']
       target = request.original_fullpath
