@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/tidewire/tidewire/internal/testenv"
 )
 
 const documentTables = `CREATE TABLE pages (id INTEGER PRIMARY KEY AUTOINCREMENT);
@@ -39,8 +41,11 @@ func TestSeveralNamesForOneDocumentAreRefused(t *testing.T) {
 			wantInText(t, fmt.Sprint(out, err), want, "keeps all that is stored")
 		}
 		s := serve(t, strings.ReplaceAll(yaml, "{guard:", "{accept: DOCUMENT_SHARED, guard:"), nil)
-		_, findings := callAPI(t, "GET", s.url+"/v1/findings", reloadKey, "", "")
-		wantInText(t, findings, "DOCUMENT_SHARED", want)
+		// The node reads the table's key only after it has begun to listen.
+		testenv.Eventually(t, "the finding "+want, func() bool {
+			_, findings := callAPI(t, "GET", s.url+"/v1/findings", reloadKey, "", "")
+			return strings.Contains(findings, "DOCUMENT_SHARED") && strings.Contains(findings, want)
+		})
 	}
 }
 
